@@ -146,9 +146,10 @@ class _Output(_Section):
         Annotated[list[Literal["stripped_md", "concatenated_stripped_txt", "word_bbox"]], _FAIL_FAST] | None
     ) = None
     extract_printed_page_number: _Flag = None
-    granular_bboxes: Annotated[list[Literal["cell", "line", "word"]], _FAIL_FAST] | None = None
+    granular_bboxes: Annotated[list[Literal["cell", "char", "line", "word"]], _FAIL_FAST] | None = None
     images_to_save: Annotated[list[Literal["embedded", "layout", "screenshot"]], _FAIL_FAST] | None = None
     markdown: _Markdown | None = None
+    max_rows_per_table: int | None = None
     save_output_pdf: _Flag = None
     spatial_text: _SpatialText | None = None
     tables_as_spreadsheet: _TablesAsSpreadsheet | None = None

@@ -1,6 +1,6 @@
 """The body of ``POST /api/v2/parse``. As at the provider, unknown fields and invalid values get 422.
 
-The shape is `llama_cloud.types.ParsingCreateParams` of SDK 2.19.0. The provider uses FastAPI, so validating with
+The shape is `llama_cloud.types.ParsingCreateParams` of SDK 2.21.0. The provider uses FastAPI, so validating with
 pydantic here produces the same errors (`loc`, `msg`, `type`).
 """
 
@@ -216,9 +216,10 @@ class SpreadsheetOutput(StrictModel):
 class OutputOptions(StrictModel):
     additional_outputs: list[Literal["stripped_md", "concatenated_stripped_txt", "word_bbox"]] = []
     extract_printed_page_number: bool | None = None
-    granular_bboxes: list[Literal["cell", "line", "word"]] = []
+    granular_bboxes: list[Literal["cell", "char", "line", "word"]] = []
     images_to_save: list[ImageCategory] | None = None
     markdown: MarkdownOutput = MarkdownOutput()
+    max_rows_per_table: int | None = None
     save_output_pdf: bool | None = None
     spatial_text: dict[str, bool | None] | None = None
     tables_as_spreadsheet: SpreadsheetOutput = SpreadsheetOutput()

@@ -1,4 +1,4 @@
-"""Job and file responses in the shapes of SDK 2.19.0 (`parsing_get_response`, `file_*_response`)."""
+"""Job and file responses in the shapes of SDK 2.21.0 (`parsing_get_response`, `file_*_response`)."""
 
 from __future__ import annotations
 

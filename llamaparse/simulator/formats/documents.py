@@ -101,7 +101,7 @@ class DocumentReader:
         if head.startswith(OLD_OFFICE_MAGIC) and name.lower().endswith(OLD_OFFICE_SUFFIXES):
             raise UnreadableDocument(NO_OLD_OFFICE)
         if head.startswith(b"PK\x03\x04"):
-            return read_package(path, name, params.input_options)
+            return read_package(path, name, params)
         if size > self.max_pages * CHARS_PER_PAGE * MAX_BYTES_PER_CHAR:
             raise UnreadableDocument("DOCUMENT_TOO_LARGE")
         text = _decode(path.read_bytes())
@@ -119,8 +119,7 @@ class DocumentReader:
         all_pages = content.pages
         self._check_count(selection.count(len(all_pages)))
         selected = tuple(self._truncate(all_pages[number - 1]) for number in selection.page_numbers(len(all_pages)))
-        cells = tuple(page.cells for page in all_pages) if content.kind == "spreadsheet" else ()
-        return ExtractedDocument(len(all_pages), selected, content.kind, cells)
+        return ExtractedDocument(len(all_pages), selected, content.kind, content.cells_by_sheet)
 
     def _read_pdf(self, path: Path, selection: PageSelection) -> ExtractedDocument:
         document = _open_pdf(path)

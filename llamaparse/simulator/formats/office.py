@@ -12,7 +12,7 @@ from pathlib import Path
 import anydoc
 
 from domain.errors import DocumentRefused
-from llamaparse.simulator.api.parse_request import InputOptions
+from llamaparse.simulator.api.parse_request import ParseParams
 from llamaparse.simulator.formats.epub import CONTAINER, read_epub
 from llamaparse.simulator.formats.page_breaks import MARKER, mark_opendocument_breaks, mark_word_breaks
 from llamaparse.simulator.formats.pages import (
@@ -22,8 +22,8 @@ from llamaparse.simulator.formats.pages import (
     Page,
     UnreadableDocument,
     flow_pages,
-    sheet_page,
     table_blocks,
+    workbook_content,
 )
 from parsegate_local.file_types.file_kind import file_kind
 from parsegate_local.office.markdown import plain_text, render_page, table_rows
@@ -36,7 +36,7 @@ from parsegate_local.office.word.document import convert_word
 from parsegate_local.writing.inline_marks import marks_to_plain
 
 
-def read_package(path: Path, name: str, options: InputOptions) -> Content:
+def read_package(path: Path, name: str, params: ParseParams) -> Content:
     """Read a zip-based format. Raises `UnreadableDocument` if it is unknown, damaged or too large."""
     try:
         with path.open("rb") as file, translated_errors():
@@ -45,12 +45,14 @@ def read_package(path: Path, name: str, options: InputOptions) -> Content:
             package = load_package(file, kind, allow_any_ratio=True)
             if CONTAINER in package.parts:
                 return read_epub(package)
-            return _read_office(package, detect_format(package, kind), options)
+            return _read_office(package, detect_format(package, kind), params)
     except DocumentRefused as error:
         raise UnreadableDocument(error.reason) from error
 
 
-def _read_office(package: Package, format_name: anydoc.Format, options: InputOptions) -> Content:
+def _read_office(package: Package, format_name: anydoc.Format, params: ParseParams) -> Content:
+    options = params.input_options
+    max_rows = params.output_options.max_rows_per_table
     main = package.main_part()
     hidden_slides = bool(options.presentation.include_hidden_slides)
     match format_name:
@@ -68,9 +70,9 @@ def _read_office(package: Package, format_name: anydoc.Format, options: InputOpt
         case "xlsx" if not main.endswith(".bin"):
             sheets = visible_sheets(package, main, include_hidden=bool(options.spreadsheet.include_hidden_sheets))
             all_rows = read_rows(package, main, [part for _, part in sheets])
-            return _workbook(zip([name for name, _ in sheets], all_rows, strict=True))
+            return _workbook(zip([name for name, _ in sheets], all_rows, strict=True), max_rows)
         case "xlsx" | "ods":
-            return _workbook(sheets_in(anydoc.to_document(package.pack(), format_name)))
+            return _workbook(sheets_in(anydoc.to_document(package.pack(), format_name)), max_rows)
     raise UnreadableDocument("UNSUPPORTED_FILE_TYPE")
 
 
@@ -120,9 +122,8 @@ def _slide_pages(presentation: anydoc.Document) -> list[Page]:
     return pages
 
 
-def _workbook(sheets: Iterable[tuple[str, list[list[str]]]]) -> Content:
-    pages = [sheet_page(number, name, _plain_rows(rows)) for number, (name, rows) in enumerate(sheets, 1)]
-    return Content("spreadsheet", pages)
+def _workbook(sheets: Iterable[tuple[str, list[list[str]]]], max_rows: int | None) -> Content:
+    return workbook_content(((name, _plain_rows(rows)) for name, rows in sheets), max_rows)
 
 
 def _plain_rows(rows: list[list[str]]) -> list[list[str]]:

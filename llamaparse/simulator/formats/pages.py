@@ -15,6 +15,7 @@ CHARS_PER_LINE: Final = 65
 """In a word processor's file even a short paragraph takes a line, and a page has 46 of them."""
 
 DocumentKind = Literal["document", "spreadsheet", "text"]
+Rows = Sequence[Sequence[str]]
 
 NO_TEXT_LAYER: Final = "no text layer; the simulator does not OCR"
 
@@ -48,8 +49,6 @@ class Page:
     footer: str | None = None
     speaker_notes: str | None = None
     has_figure: bool = False
-    cells: int = 0
-    """Non-empty cells, if the page is a sheet."""
 
 
 @dataclass(frozen=True)
@@ -58,6 +57,8 @@ class Content:
 
     kind: DocumentKind
     pages: Sequence[Page]
+    cells_by_sheet: tuple[int, ...] = ()
+    """Non-empty cells of every sheet of a spreadsheet."""
 
 
 @dataclass(frozen=True)
@@ -86,10 +87,25 @@ def flow_pages(blocks: Iterable[Block]) -> list[Page]:
     return [replace(page, number=number) for number, page in enumerate(chain.from_iterable(pages), 1)]
 
 
-def sheet_page(number: int, name: str, rows: Sequence[Sequence[str]]) -> Page:
-    text = "\n".join("\t".join(row) for row in rows)
-    cells = sum(bool(cell) for row in rows for cell in row)
-    return Page(number, text=text, markdown=f"# {name}\n\n{pipe_table(rows)}".strip(), cells=cells)
+def workbook_content(sheets: Iterable[tuple[str, Rows]], max_rows: int | None) -> Content:
+    """Give each named sheet a page, or as many as `max_rows` requires."""
+    pages: list[Page] = []
+    cells_by_sheet = []
+    for name, rows in sheets:
+        cells_by_sheet.append(sum(bool(cell) for row in rows for cell in row))
+        for table in _split_rows(rows, max_rows):
+            text = "\n".join("\t".join(row) for row in table)
+            pages.append(Page(len(pages) + 1, text=text, markdown=f"# {name}\n\n{pipe_table(table)}".strip()))
+    return Content("spreadsheet", pages, tuple(cells_by_sheet))
+
+
+def _split_rows(rows: Rows, max_rows: int | None) -> list[Rows]:
+    """Split a sheet into tables of at most `max_rows` rows. Each repeats the first row."""
+    if max_rows is None or len(rows) <= max(max_rows, 2):
+        return [rows]
+    header, *body = rows
+    step = max(1, max_rows - 1)
+    return [[header, *body[start : start + step]] for start in range(0, len(body), step)]
 
 
 def table_blocks(rows: Sequence[Sequence[str]]) -> Iterator[Block]:

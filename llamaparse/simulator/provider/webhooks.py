@@ -1,6 +1,6 @@
 """Deliver a job's events to its webhooks as the provider does, with optional faults.
 
-Follows the provider's webhook page and SDK 2.19.0 (`parsing_create_params.WebhookConfiguration`).
+Follows the provider's webhook page and SDK 2.21.0 (`parsing_create_params.WebhookConfiguration`).
 """
 
 from __future__ import annotations

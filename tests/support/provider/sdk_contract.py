@@ -12,6 +12,7 @@ from typing import Any
 
 import httpx
 import llama_cloud
+import openpyxl
 import pytest
 from llama_cloud import AsyncLlamaCloud, LlamaCloud
 
@@ -229,3 +230,27 @@ def test_user_metadata_is_limited(sdk: LlamaCloud, pdf: Path, metadata: dict[str
     assert finished(sdk, parse(sdk, file, user_metadata=largest)).job.user_metadata == largest
     with pytest.raises(llama_cloud.UnprocessableEntityError):
         parse(sdk, file, user_metadata=metadata)
+
+
+def test_the_newest_options_are_accepted(sdk: LlamaCloud, pdf: Path) -> None:
+    rule = {"parsing_conf": {"tier": "agentic"}, "document_longer_than_n_pages": 500, "min_complexity": "high"}
+    job = parse(
+        sdk,
+        upload(sdk, pdf),
+        tier="agentic_plus",
+        version="2026-11-30",
+        output_options={"granular_bboxes": ["word", "char"], "max_rows_per_table": 100},
+        processing_options={"auto_mode_configuration": [rule]},
+    )
+    assert finished(sdk, job).job.status == "COMPLETED"
+
+
+def test_max_rows_per_table_splits_a_sheet_at_no_extra_cost(sdk: LlamaCloud, tmp_path: Path) -> None:
+    workbook = openpyxl.Workbook()
+    for row in ("Name", "Ann", "Bob", "Cy"):
+        workbook.active.append([row])
+    workbook.save(tmp_path / "names.xlsx")
+    job = parse(sdk, upload(sdk, tmp_path / "names.xlsx"), output_options={"max_rows_per_table": 3})
+    done = finished(sdk, job, ["text"])
+    assert [body_of(page.text).split() for page in done.text.pages] == [["Name", "Ann", "Bob"], ["Name", "Cy"]]
+    assert credits_of(sdk, job) == 6

@@ -52,6 +52,7 @@ def test_advice_is_given_under_the_path_prefix_but_not_for_a_typing_error(gatewa
     assert "parsing only" not in answer.json()["detail"]
 
 
+@pytest.mark.filterwarnings("ignore:deprecated:DeprecationWarning")
 def test_a_token_lists_the_one_project_that_its_files_belong_to(gateway):
     with sdk_of(gateway, gateway.token(tenant="acme")) as sdk:
         (project,) = sdk.projects.list()
@@ -62,6 +63,7 @@ def test_a_token_lists_the_one_project_that_its_files_belong_to(gateway):
     assert other.id != project.id
 
 
+@pytest.mark.filterwarnings("ignore:deprecated:DeprecationWarning")
 def test_listing_projects_tests_the_credentials(gateway):
     with sdk_of(gateway, "pg_wrong") as sdk, pytest.raises(AuthenticationError):
         sdk.projects.list()

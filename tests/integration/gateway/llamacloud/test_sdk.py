@@ -37,6 +37,7 @@ from tests.support.provider.sdk_contract import (  # noqa: F401 - pytest runs th
     test_fast_has_no_markdown,
     test_files_are_listed_by_filter_and_page,
     test_impossible_page_ranges_are_refused,
+    test_max_rows_per_table_splits_a_sheet_at_no_extra_cost,
     test_only_the_pages_asked_for_are_parsed_and_billed,
     test_pagination_is_stable_while_jobs_are_added,
     test_parse_by_file_id_gives_the_documents_own_text,
@@ -45,6 +46,7 @@ from tests.support.provider.sdk_contract import (  # noqa: F401 - pytest runs th
     test_sdk_parse_helper_uploads_and_polls,
     test_the_async_client,
     test_the_list_filters_pages_and_carries_user_metadata,
+    test_the_newest_options_are_accepted,
     test_user_metadata_is_limited,
 )
 from tests.support.provider.simulator_control import QUICK, Provider, Received, Receiver, finished, parse, until, upload

@@ -138,3 +138,8 @@ def test_every_processing_option_and_language_of_the_sdk_is_known() -> None:
     assert set(sdk.ProcessingOptions.__annotations__) <= {*processing, *UNPRICED}
     assert set(sdk.ProcessingOptionsAutoModeConfigurationParsingConf.__annotations__) <= {*rule, *UNPRICED}
     assert set(LANGUAGES) == set(get_args(ParsingLanguages))
+
+
+def test_every_output_option_of_the_sdk_is_known() -> None:
+    outputs = OPTIONS_SCHEMA["properties"]["output_options"]["anyOf"][0]["properties"]
+    assert set(parsing_create_params.OutputOptions.__annotations__) == set(outputs)

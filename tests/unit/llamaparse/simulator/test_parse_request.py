@@ -63,7 +63,7 @@ def test_the_versions_are_those_of_the_sdk() -> None:
         {"disable_cache": False},
         {"client_name": "me"},
         {"file_id": "dfl-1"},
-        {"version": "2026-10-16"},
+        {"version": "2026-12-01"},
     ],
 )
 def test_fingerprint_ignores_fields_that_do_not_affect_the_result(fields: dict[str, Any]) -> None:
