@@ -20,7 +20,10 @@ from gateway.http.problems import add_error_handlers
 from gateway.http.responses import JSON_HANDLER
 from gateway.http.uploads import MAX_FORM_OVERHEAD_BYTES
 from gateway.http.urls import PublicAddress
+from gateway.job_watcher import JobWatcher
+from gateway.llamacloud.completion import ParseCompletion
 from gateway.llamacloud.create import JobCreator
+from gateway.llamacloud.expanded_jobs import ExpandedJobs
 from gateway.llamacloud.files import FileContent, FileItem, Files, FilesQuery
 from gateway.llamacloud.links import ArtifactDownloads, Downloads, LinkSigner
 from gateway.llamacloud.other_products import API_PATH, refuse_other_product
@@ -126,9 +129,10 @@ def create_app(dependencies: Dependencies) -> Asgi:
     return PublicAddress(EarlyRouting(app), settings.public_url, lambda path: router.find(path) is not None)
 
 
-def _llamacloud_routes(dependencies: Dependencies, counting: PageCounter) -> dict[str, Resource]:
+def _llamacloud_routes(dependencies: Dependencies, counting: PageCounter, watcher: JobWatcher) -> dict[str, Resource]:
     creation = JobCreator(dependencies, counting)
     links = LinkSigner(dependencies)
+    jobs = ExpandedJobs(dependencies, links)
     return {
         "/api/v1/beta/files": Files(dependencies),
         "/api/v1/beta/files/query": FilesQuery(dependencies),
@@ -138,7 +142,8 @@ def _llamacloud_routes(dependencies: Dependencies, counting: PageCounter) -> dic
         "/api/v2/parse": ParseJobs(dependencies, creation),
         "/api/v2/parse/upload": ParseUpload(dependencies, creation),
         "/api/v2/parse/versions": ParseVersions(dependencies),
-        "/api/v2/parse/{job_id}": ParseJob(dependencies, links),
+        "/api/v2/parse/{job_id}": ParseJob(dependencies, jobs),
+        "/api/v2/parse/{job_id}/completion": ParseCompletion(dependencies, jobs, watcher),
         "/api/v2/parse/{job_id}/cancel": ParseCancel(dependencies),
         "/downloads/{kind}/{about}": Downloads(dependencies, links),
         "/downloads/artifacts/{job_id}/{name}": ArtifactDownloads(dependencies, links),
@@ -153,6 +158,7 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
     quota = ByteQuota(MAX_UNVERIFIED_BYTES)
     webhook_003 = Webhook003(dependencies, rejections, quota)
     counting = PageCounter(dependencies.pool, dependencies.settings.max_file_bytes, dependencies.parsers)
+    watcher = JobWatcher(dependencies)
     table: dict[str, Resource] = {
         EVENT_ROUTE: LlamaParseWebhook(dependencies, rejections, quota),
         "/api/v1/webhooks/llamaparse": webhook_003,
@@ -192,8 +198,8 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/v1/drifts/{drift_id:int(min=1,max=9223372036854775807)}/explain": DriftExplanation(dependencies),
         "/v1/limits": LimitsResource(dependencies),
         "/v1/mode": ModeResource(dependencies),
-        **_llamacloud_routes(dependencies, counting),
-        **ocr_routes(dependencies, counting),
+        **_llamacloud_routes(dependencies, counting, watcher),
+        **ocr_routes(dependencies, counting, watcher),
         **dashboard_routes(dependencies, sessions, rejections),
         "/healthz": Healthz(dependencies),
         "/readyz": Readyz(dependencies),

@@ -1,4 +1,7 @@
-"""Tells when a client has disconnected. Falcon hides that: its stream just ends, as if the body were complete."""
+"""What Falcon hides about a request's connection: the server's limit, and whether the client has disconnected.
+
+After a disconnect, Falcon's stream just ends, as if the body were complete.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,16 @@ from gateway.http.problems import Problem
 
 RECEIVE: Final = "parsegate.receive"
 """ASGI scope key of the server's own `receive`."""
+CONNECTION_LIMIT: Final = "parsegate.connection_limit"
+"""ASGI scope key of the number of connections that the server keeps open."""
+MAX_CONNECTIONS: Final = 1024
 _DISCONNECT: Final = "http.disconnect"
+
+
+def connection_limit(req: falcon.asgi.Request) -> int:
+    """Return the server's connection limit. Another ASGI server is assumed to have the usual one."""
+    limit: int = req.scope.get(CONNECTION_LIMIT, MAX_CONNECTIONS)
+    return limit
 
 
 async def whole_body(req: falcon.asgi.Request) -> AsyncIterator[bytes]:

@@ -11,7 +11,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import falcon.asgi
-from pydantic import Field, WithJsonSchema
+from pydantic import Field, TypeAdapter, ValidationError, WithJsonSchema
 
 from domain.ids import ID_RULE, ID_SCHEMA, CallerId, parse_caller_id
 from domain.spelling import canonical_name, parse_boolean
@@ -22,6 +22,8 @@ from gateway.http.text_formats import TimeBoundText, TimeText
 from gateway.openapi.description import Parameter
 
 _Choice = TypeVar("_Choice", bound=str)
+_Seconds = Annotated[float, Field(ge=0, allow_inf_nan=False)]
+_SECONDS: Final = TypeAdapter[float](_Seconds)
 
 
 @dataclass(frozen=True)
@@ -141,6 +143,20 @@ class IntParameter(QueryParameter):
 
     def _schema(self) -> Any:
         return Annotated[int, Field(ge=self.minimum, le=self.maximum, json_schema_extra={"default": self.default})]
+
+
+class SecondsParameter(QueryParameter):
+    """An optional duration in seconds, which may have a fraction."""
+
+    def parse(self, req: falcon.asgi.Request) -> float | None:
+        text = self._text(req)
+        try:
+            return None if text is None else _SECONDS.validate_python(text)
+        except ValidationError:
+            raise self._must_be("a number of seconds, 0 or more") from None
+
+    def _schema(self) -> Any:
+        return _Seconds
 
 
 class BoolParameter(QueryParameter):

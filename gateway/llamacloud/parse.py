@@ -2,22 +2,14 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Collection, Iterator, Sequence
-from contextlib import suppress
-from dataclasses import replace
-from datetime import timedelta
-from functools import partial
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 from uuid import UUID
 
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field
 
-from domain.errors import NotFound, RequestConflict, RequestRejected, ResultLost, StoreUnavailable
-from domain.job.coverage import shows_result
-from domain.job.states import FINAL, JobState
-from domain.reach import Reach
+from domain.errors import RequestConflict, RequestRejected
+from domain.job.states import FINAL
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import check_user
@@ -28,29 +20,23 @@ from gateway.http.responses import (
     Id,
     ResponseModel,
 )
-from gateway.http.result_bodies import build_body, is_large
 from gateway.http.threads import run_in
 from gateway.http.uploads import UploadReceiver
 from gateway.llamacloud.create import JobCreator, ParseFileRequest, ParseUrlRequest
-from gateway.llamacloud.expansions import (
-    Expansion,
-    ResultLinks,
-    expand,
-    join_fields,
-    null_fields,
-    reads_content,
-    validate_expansions,
+from gateway.llamacloud.expanded_jobs import (
+    EXPANDED_JOB,
+    PART_PARAMETERS,
+    STATE_HEADER,
+    ExpandedJobs,
+    get_tenant_job,
+    state_headers,
 )
-from gateway.llamacloud.links import LIFETIME_S, LinkSigner
 from gateway.llamacloud.parameters import INVALID, PAGE_SIZE, PAGE_TOKEN, parse_ids
 from gateway.llamacloud.views import (
     STATES,
-    CreditsResponse,
     ParseJobResponse,
     parse_id,
-    settled_credits,
     tenant_project_id,
-    with_parsegate_metadata,
     with_warnings,
 )
 from gateway.openapi.description import FORM, JSON, json_response
@@ -58,24 +44,15 @@ from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.erasure import Eraser
 from gateway.v1.documents.filters import decode_cursor, encode_cursor
 from gateway.v1.documents.submission import FILE
-from gateway.v1.results.completeness import HEADERS, completeness_headers
-from gateway.v1.results.parts import open_parts
-from gateway.v1.results.provenance import provenance_headers
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, TokenScope
-from models.jobs import attempts
 from models.jobs.cancel import cancel_job
 from models.jobs.listing import JobFilter, list_jobs
-from models.jobs.records import find_job
-from models.jobs.redo import job_with_result
-from models.storage.completeness import completeness_by_job, completeness_of
-from models.storage.store import Store
+from models.storage.completeness import completeness_by_job
 from models.tables import Job
 
 MAX_JSON: Final = 1024 * 1024
 USAGE: Final = 'Send a JSON body, such as {"tier": "cost_effective", "version": "latest", "file_id": "..."}.'
-LIFETIME: Final = timedelta(seconds=LIFETIME_S)
-_STATE_HEADER: Final = {"Parsegate_State": "The job's state in the `/v1` API."}
 
 STATUS: Final = ChoiceParameter(
     "status", "Return only jobs with this status.", choices=tuple(STATES), is_exact=True, rejection=INVALID
@@ -86,12 +63,6 @@ SINCE: Final = TimeParameter(
 )
 UNTIL: Final = TimeParameter(
     "created_at_on_or_before", "Return only jobs created at or before this time.", rejection=INVALID
-)
-EXPAND: Final = ListParameter(
-    "expand", "The parts of the result to include.", schema=list[Expansion], rejection=INVALID
-)
-IMAGE_FILENAMES: Final = ListParameter(
-    "image_filenames", "Comma-separated. List only these in `images_content_metadata`.", schema=str, rejection=INVALID
 )
 
 
@@ -118,25 +89,6 @@ class ParseJobListResponse(ResponseModel):
     total_size: None
 
 
-class ExpandedJob(ResponseModel):
-    """A job and the parts requested with `expand`. A part is null until it is available.
-
-    Fields that the provider always sends, such as `raw_parameters`, are passed through.
-    """
-
-    job: ParseJobResponse
-    markdown: dict[str, Any] | None = None
-    text: dict[str, Any] | None = None
-    items: dict[str, Any] | None = None
-    metadata: dict[str, Any] | None = None
-    forms: dict[str, Any] | None = None
-    job_metadata: dict[str, Any] | None = None
-    markdown_full: str | None = None
-    text_full: str | None = None
-    images_content_metadata: dict[str, Any] | None = None
-    result_content_metadata: dict[str, Any] | None = None
-
-
 class ParseJobs(Resource):
     """``POST``, ``GET /api/v2/parse``."""
 
@@ -147,7 +99,7 @@ class ParseJobs(Resource):
     @requires(TokenScope.SUBMIT)
     @operation(
         "createParseJob",
-        {200: json_response(ParseJobResponse, **_STATE_HEADER)},
+        {200: json_response(ParseJobResponse, **STATE_HEADER)},
         errors=(402, 404, 415, 422),
         body={JSON: ParseFileRequest | ParseUrlRequest},
     )
@@ -213,7 +165,7 @@ class ParseUpload(Resource):
     @requires(TokenScope.SUBMIT)
     @operation(
         "createParseJobOfUpload",
-        {200: json_response(ParseJobResponse, **_STATE_HEADER)},
+        {200: json_response(ParseJobResponse, **STATE_HEADER)},
         errors=(402, 415, 422),
         body={FORM: UploadForm},
     )
@@ -249,18 +201,13 @@ class DeletedJobResponse(ResponseModel):
 class ParseJob(Resource):
     """``GET``, ``DELETE /api/v2/parse/{job_id}``."""
 
-    def __init__(self, dependencies: Dependencies, links: LinkSigner) -> None:
+    def __init__(self, dependencies: Dependencies, jobs: ExpandedJobs) -> None:
         super().__init__(dependencies)
         self._eraser = Eraser(dependencies)
-        self._links = links
+        self._jobs = jobs
 
     @requires(TokenScope.READ)
-    @operation(
-        "getParseJob",
-        {200: replace(json_response(ExpandedJob, **_STATE_HEADER), optional_headers=HEADERS)},
-        errors=(400, 404, 422),
-        parameters=[EXPAND.openapi, IMAGE_FILENAMES.openapi],
-    )
+    @operation("getParseJob", {200: EXPANDED_JOB}, errors=(400, 404, 422), parameters=PART_PARAMETERS)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str) -> None:
         """Get a parse job and the result parts named in `expand`.
 
@@ -268,19 +215,8 @@ class ParseJob(Resource):
             NotFound: 404.
             Problem: 400, an expansion is unknown or unavailable.
         """
-        requested = EXPAND.parse(req)
-        filenames = {name.strip() for name in IMAGE_FILENAMES.parse(req)}
-        job = await run_in(self._pool, get_tenant_job, parse_id(job_id), bearer_of(req).tenant_reach)
-        names = validate_expansions(requested)
-        result_job, view, headers = await run_in(self._pool, _describe, job, names)
-        links = self._links.result_links(req, job.job_id, self._host_clock() + LIFETIME)
-        is_completed = job.state == JobState.COMPLETED
-        pieces = partial(_pieces, view, result_job if is_completed else None, names, filenames, links)
-        in_child = is_completed and reads_content(names) and await run_in(self._pool, is_large, result_job)
-        body = await build_body(self._dependencies, req, result_job, pieces, in_child=in_child)
-        await body.send(resp)
-        resp.content_type = falcon.MEDIA_JSON
-        resp.set_headers(headers)
+        job, parts = await self._jobs.find(req, job_id)
+        await self._jobs.send(req, resp, job, parts)
 
     @requires(TokenScope.SUBMIT)
     @operation("deleteParseJob", {200: json_response(DeletedJobResponse)}, errors=(400, 404))
@@ -298,45 +234,11 @@ class ParseJob(Resource):
         resp.media = DeletedJobResponse(id=job.job_id, project_id=tenant_project_id(job.tenant))
 
 
-def _describe(job: Job, names: Sequence[str]) -> tuple[Job, bytes, dict[str, str]]:
-    """Return the job that holds the result, the response's field `job` as JSON, and the response's headers."""
-    result_job = job
-    if job.state == JobState.COMPLETED:
-        # A re-parse by the provider replaces the earlier result.
-        result_job = job_with_result(job)
-        job.provenance = result_job.provenance
-    completeness = completeness_of(result_job)
-    view = with_parsegate_metadata(with_warnings(ParseJobResponse.from_job(job), completeness), job)
-    if "usage" in names:
-        view.usage = CreditsResponse(
-            credits=settled_credits(job, job.state in FINAL and attempts.is_settled(job.job_id))
-        )
-    return result_job, json.dumps(view.to_json()).encode(), _state_headers(job) | completeness_headers(completeness)
-
-
-def _pieces(
-    view: bytes,
-    result_job: Job | None,
-    names: Sequence[str],
-    image_filenames: Collection[str],
-    links: ResultLinks,
-    store: Store,
-) -> Iterator[bytes]:
-    """An `ExpandedJob` as JSON. `result_job` is None unless the job has completed."""
-    fields = null_fields(names)
-    if result_job is not None:
-        # A job's status stays available while its result can't be read.
-        tolerated = () if fields else (ResultLost, StoreUnavailable)
-        with suppress(*tolerated), open_parts(store, result_job) as parts:
-            fields = expand(parts, names, image_filenames, links)
-    return join_fields({"job": view, **fields})
-
-
 class ParseCancel(Resource):
     """``POST /api/v2/parse/{job_id}/cancel``."""
 
     @requires(TokenScope.SUBMIT)
-    @operation("cancelParseJob", {200: json_response(ParseJobResponse, **_STATE_HEADER)}, errors=(400, 404))
+    @operation("cancelParseJob", {200: json_response(ParseJobResponse, **STATE_HEADER)}, errors=(400, 404))
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str) -> None:
         """Cancel a parse job.
 
@@ -361,19 +263,6 @@ class ParseCancel(Resource):
             raise Problem(400, "job_has_ended", str(error)) from None
 
 
-def get_tenant_job(job_id: UUID | None, reach: Reach) -> Job:
-    """Return a job that is in reach. Raise `NotFound` if there is none or its document was deleted."""
-    job = None if job_id is None else find_job(job_id)
-    if job is None or not reach.covers(job.tenant, job.document.user_id) or job.document.deleted_at is not None:
-        raise NotFound("Job not found")
-    return job
-
-
 def _send_job(resp: falcon.asgi.Response, job: Job) -> None:
     resp.media = ParseJobResponse.from_job(job)
-    resp.set_headers(_state_headers(job))
-
-
-def _state_headers(job: Job) -> dict[str, str]:
-    provenance = provenance_headers(job) if job.provenance and shows_result(job) else {}
-    return {"Parsegate-State": str(job.state), **provenance}
+    resp.set_headers(state_headers(job))

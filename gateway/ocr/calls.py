@@ -21,6 +21,7 @@ from gateway.http.problems import Problem
 from gateway.http.result_bodies import build_body, is_large
 from gateway.http.threads import run_in
 from gateway.http.uploads import UploadReceiver
+from gateway.job_watcher import JobWatcher
 from gateway.ocr.failures import check_completed
 from gateway.ocr.file_types import FileTypes
 from gateway.ocr.jobs import OcrJobs, Submitted
@@ -45,12 +46,12 @@ OPTIONAL_HEADERS: Final[Mapping[str, str]] = {**completeness.HEADERS, **SIMULATE
 
 
 class Calls(Service):
-    def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
+    def __init__(self, dependencies: Dependencies, counting: PageCounter, watcher: JobWatcher) -> None:
         super().__init__(dependencies)
         self.uploads = UploadReceiver(self._store, self._pool, self._settings.max_file_bytes)
         self.file_types = FileTypes(dependencies, counting)
         self.jobs = OcrJobs(dependencies)
-        self._waiter = JobWaiter(dependencies)
+        self._waiter = JobWaiter(dependencies, watcher)
         busy = Problem(503, "too_many_calls", "Too many OCR requests are in progress. Try again later.")
         self._calls = Bulkhead.per_caller(MAX_CALLS, MAX_CALLS_PER_TOKEN, busy=busy)
         self._rendering = Bulkhead(MAX_RENDERING, MAX_RENDERING, busy=busy)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from gateway.dependencies import Dependencies
+from gateway.job_watcher import JobWatcher
 from gateway.llamacloud.links import LinkSigner
 from gateway.ocr.calls import Calls
 from gateway.ocr.files import OcrFile, OcrFiles, OcrFileUrl
@@ -13,9 +14,9 @@ from gateway.resource import Resource
 from gateway.v1.money.page_counts import PageCounter
 
 
-def ocr_routes(dependencies: Dependencies, counting: PageCounter) -> dict[str, Resource]:
+def ocr_routes(dependencies: Dependencies, counting: PageCounter, watcher: JobWatcher) -> dict[str, Resource]:
     links = LinkSigner(dependencies)
-    calls = Calls(dependencies, counting)
+    calls = Calls(dependencies, counting, watcher)
     return {
         "/v1/ocr": Ocr(dependencies, calls, links),
         "/v1/files": OcrFiles(dependencies),

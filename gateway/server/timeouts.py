@@ -17,10 +17,10 @@ from dataclasses import dataclass
 from typing import Final, Literal
 from uuid import UUID
 
+from gateway.http.connection import CONNECTION_LIMIT, MAX_CONNECTIONS
 from gateway.http.middleware import MAX_DRAINED_BYTES, ON_AUTHENTICATED
 from gateway.server.strict_http import REQUEST_TIMEOUT, StrictProtocol
 
-MAX_CONNECTIONS: Final = 1024
 MIN_CONNECTIONS: Final = 16
 AUTHENTICATED_PATHS: Final = (
     "/v1/",
@@ -136,6 +136,7 @@ class TimeoutProtocol(StrictProtocol):
     def on_headers_complete(self) -> None:
         super().on_headers_complete()
         self.scope[ON_AUTHENTICATED] = self._on_authenticated  # type: ignore[typeddict-unknown-key]
+        self.scope[CONNECTION_LIMIT] = self.limits.connections  # type: ignore[typeddict-unknown-key]
         self._in_head = False
         if self._phase != "response":  # otherwise it is pipelined behind an unanswered request
             self._received = 0

@@ -1,10 +1,10 @@
-"""Jobs whose caller waits for the result on an open connection, and so cannot wait for budget."""
+"""Jobs whose caller waits for the result on an open connection."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from datetime import datetime
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -22,14 +22,17 @@ from models.tables import Job
 NO_BUDGET: Final = "budget_exhausted"
 
 
-def ended_or_deferred(job_ids: Collection[UUID]) -> list[UUID]:
-    """Those of the jobs that have ended or wait for budget, in one query."""
+class JobProgress(NamedTuple):
+    state: JobState
+    waits_for_budget: bool
+
+
+def progress_of(job_ids: Collection[UUID]) -> dict[UUID, JobProgress]:
+    """Return how far each of the jobs is, in one query."""
     is_over_budget = (Job.state == JobState.DEFERRED) & Job.queue_rank.is_null(False) & Job.waits_for.is_null(False)
-    query: Any = Job.select(Job.job_id).where(
-        Job.job_id.in_(list(job_ids)), Job.finished_at.is_null(False) | is_over_budget
-    )
+    query: Any = Job.select(Job.job_id, Job.state, is_over_budget).where(Job.job_id.in_(list(job_ids)))
     with reading():
-        return [job_id for (job_id,) in query.tuples()]
+        return {job_id: JobProgress(state, bool(waits)) for job_id, state, waits in query.tuples()}
 
 
 def waits_for_budget(job: Job) -> bool:

@@ -27,7 +27,8 @@ from gateway.http.responses import (
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload, UploadReceiver
 from gateway.llamacloud.create import JobCreator
-from gateway.llamacloud.parse import MAX_JSON, get_tenant_job
+from gateway.llamacloud.expanded_jobs import get_tenant_job
+from gateway.llamacloud.parse import MAX_JSON
 from gateway.llamacloud.reader.options import OPTIONS
 from gateway.llamacloud.reader.translation import translate
 from gateway.llamacloud.views import ParseJobResponse, parse_id

@@ -17,8 +17,8 @@ from gateway.http.auth import bearer_of
 from gateway.http.problems import Problem
 from gateway.http.result_bodies import build_body, is_large
 from gateway.http.threads import run_in
+from gateway.llamacloud.expanded_jobs import get_tenant_job
 from gateway.llamacloud.job_metadata import job_metadata
-from gateway.llamacloud.parse import get_tenant_job
 from gateway.llamacloud.reader.json_pages import json_pages
 from gateway.llamacloud.views import STATUS, parse_id
 from gateway.openapi.description import JSON, ResponseSpec

@@ -25,8 +25,9 @@ from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
 from domain.money.settlement import DriftKind
 from domain.result.artifacts import IMAGE, IMAGES_PART, Artifact
+from gateway import job_watcher
 from gateway.dependencies import host_now
-from gateway.ocr import waiting
+from gateway.llamacloud import completion
 from models.admin.tokens import TokenScope
 from models.db.database import transaction
 from models.jobs.records import get_job
@@ -75,15 +76,17 @@ def dead(fresh_amqp_url: str) -> None:
 @pytest.fixture
 def ocr_worker(gateway: Gateway, monkeypatch: pytest.MonkeyPatch) -> None:
     """Complete the jobs that the OCR routes' requests wait for. No real worker runs here."""
-    ended_or_deferred = waiting.ended_or_deferred
+    progress_of = job_watcher.progress_of
 
     def complete_and_poll(job_ids):
         for job in list(Job.select().where(Job.job_id.in_(list(job_ids)), Job.state == JobState.RECEIVED)):
             with suppress(AssertionError):  # Another request has ended the job.
                 complete(gateway, str(job.job_id), PAGES)
-        return ended_or_deferred(job_ids)
+        return progress_of(job_ids)
 
-    monkeypatch.setattr(waiting, "ended_or_deferred", complete_and_poll)
+    monkeypatch.setattr(job_watcher, "progress_of", complete_and_poll)
+    # A long poll ends before the next look-up, so that it completes no job that other requests rely on.
+    monkeypatch.setattr(completion, "MAX_WAIT_S", 0.0)
 
 
 def submit(http: httpx.Client, tier: str = "agentic") -> str:

@@ -12,8 +12,8 @@ from uuid import uuid4
 import httpx
 import pytest
 
+from gateway import job_watcher
 from gateway.http import result_bodies, result_child
-from gateway.ocr import waiting
 from gateway.v1.results import resource
 from models.storage.store import CHUNK_BYTES, Store
 from models.tables import Document, Job
@@ -33,7 +33,7 @@ ROUTES = (
 
 @pytest.fixture
 def site(simulator, tmp_path, monkeypatch):
-    monkeypatch.setattr(waiting, "POLL_INTERVAL_S", 0.005)
+    monkeypatch.setattr(job_watcher, "POLL_INTERVAL_S", 0.005)
     with ocr_site(simulator, tmp_path) as opened:
         yield opened
 

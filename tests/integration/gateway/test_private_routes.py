@@ -12,8 +12,8 @@ from uuid import uuid4
 
 import pytest
 
+from gateway import job_watcher
 from gateway.app import routes
-from gateway.ocr import waiting
 from models.admin.tokens import TokenScope
 from models.money.usage import GroupBy
 from models.tables import TABLES, Document, RejectedWebhook, UsageChange, UsageEntry
@@ -166,7 +166,7 @@ def stored_data(office, traces):
 
 @pytest.fixture(params=["sqlite", "postgresql"])
 def office(request, simulator, tmp_path, monkeypatch):
-    monkeypatch.setattr(waiting, "POLL_INTERVAL_S", 0.005)
+    monkeypatch.setattr(job_watcher, "POLL_INTERVAL_S", 0.005)
     settings = {"PARSEGATE_TOKEN_RATE": "100000/1", "PARSEGATE_BUDGET_TIMEZONE": noon_zone()}
     with ocr_site(simulator, tmp_path, kind=request.param, **settings) as opened:
         yield opened

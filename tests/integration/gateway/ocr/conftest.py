@@ -1,12 +1,13 @@
 import pytest
 
+from gateway import job_watcher
 from gateway.ocr import waiting
 from tests.support.ocr import ocr_site
 
 
 @pytest.fixture(autouse=True)
 def fast_polling(monkeypatch):
-    monkeypatch.setattr(waiting, "POLL_INTERVAL_S", 0.005)
+    monkeypatch.setattr(job_watcher, "POLL_INTERVAL_S", 0.005)
     monkeypatch.setattr(waiting, "MAX_WAIT_S", 20)
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from domain.money.budgets import GLOBAL_DAY
 from domain.settings import Mode
-from gateway.ocr import waiting
+from gateway import job_watcher
 from gateway.ocr.responses import OcrResponse
 from gateway.ocr.result import FALLBACK, SIMULATED, TRUNCATED, notice
 from models.admin.runtime_settings import set_mode
@@ -186,7 +186,7 @@ def test_a_simulated_result_is_marked_in_the_text(site):
 
 def test_a_truncated_result_is_marked_in_the_text_and_headers(site, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr(waiting, "ended_or_deferred", lambda job_ids: [])
+        patch.setattr(job_watcher, "progress_of", lambda job_ids: {})
         call = site.start("POST", "/v1/ocr", json={"document": inline(site.pdf(2))})
         until(lambda: site.world.queue)
         site.world.run_until(Job.get())

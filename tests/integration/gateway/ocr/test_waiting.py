@@ -6,6 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from gateway import job_watcher
 from gateway.ocr import calls, waiting
 from models.admin.tokens import revoke_token
 from models.tables import Job
@@ -71,8 +72,8 @@ def test_a_token_that_is_revoked_meanwhile_gets_no_result(site):
 def test_waiting_requests_share_one_query_hold_no_thread_and_end_at_shutdown(simulator, tmp_path, monkeypatch, kind):
     count = 20
     polled = []
-    look_up = waiting.ended_or_deferred
-    monkeypatch.setattr(waiting, "ended_or_deferred", lambda job_ids: polled.append(len(job_ids)) or look_up(job_ids))
+    look_up = job_watcher.progress_of
+    monkeypatch.setattr(job_watcher, "progress_of", lambda job_ids: polled.append(len(job_ids)) or look_up(job_ids))
     with ocr_site(simulator, tmp_path, kind=kind) as site, ExitStack() as stack:
         threads_before = threading.active_count()
         connections = [stack.enter_context(RawConnection(site.gateway.address)) for _ in range(count)]
