@@ -1,14 +1,16 @@
 """The rows of the latency benchmark without webhooks: `parsegate up` and the SDK, each with a hundred jobs.
 
 Each duration of a job has its own simulator and server, so that the rows can run at the same time.
+The simulator has no long poll, so the SDK falls back to polling.
 """
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from contextlib import contextmanager
 from datetime import datetime
 from multiprocessing import get_context
 from pathlib import Path
@@ -82,24 +84,31 @@ def by_sdk(simulator: RunningSimulator, count: int, pause_s: float = 0.0) -> lis
     return [returned_at - ended_at[job_id] for job_id, returned_at in returned]
 
 
+@contextmanager
+def serving(folder: Path, simulator: RunningSimulator) -> Iterator[httpx.Client]:
+    """Run `parsegate up` in a new folder, without webhooks, and provide a client with its admin token."""
+    folder.mkdir()
+    environment = {
+        "LLAMA_CLOUD_BASE_URL": simulator.base_url,
+        "LLAMA_CLOUD_API_KEY": SIMULATOR_KEY,
+        "PARSEGATE_DATA_DIR": str(folder),
+        "PARSEGATE_DAILY_BUDGET_USD": "unlimited",
+    }
+    with Program("up", "--port", "0", folder=folder, environment=environment) as server:
+        url = server.ready_url()
+        headers = {"Authorization": f"Bearer {(folder / 'admin-token').read_text().strip()}"}
+        with httpx.Client(base_url=url, headers=headers, timeout=LIMIT_S) as http:
+            yield http
+
+
 def compare(folder: Path, count: int, job_s: int, start_s: float) -> dict[str, list[float]]:
     """Both clients at once, with jobs of one duration."""
     time.sleep(start_s)
-    folder.mkdir()
-    with serve(SimulatorSettings(latency_s=job_s)) as simulator:
-        environment = {
-            "LLAMA_CLOUD_BASE_URL": simulator.base_url,
-            "LLAMA_CLOUD_API_KEY": SIMULATOR_KEY,
-            "PARSEGATE_DATA_DIR": str(folder),
-            "PARSEGATE_DAILY_BUDGET_USD": "unlimited",
-        }
-        with Program("up", "--port", "0", folder=folder, environment=environment) as server:
-            url = server.ready_url()
-            headers = {"Authorization": f"Bearer {(folder / 'admin-token').read_text().strip()}"}
-            with httpx.Client(base_url=url, headers=headers, timeout=LIMIT_S) as http, ThreadPoolExecutor() as pool:
-                theirs = pool.submit(by_sdk, simulator, count, SUBMIT_PAUSE_S)
-                ours = by_parsegate(http, simulator, count, job_s)
-                return {f"{PARSEGATE}, jobs of {job_s} s": ours, f"{SDK}, jobs of {job_s} s": theirs.result()}
+    settings = SimulatorSettings(latency_s=job_s)
+    with serve(settings) as simulator, serving(folder, simulator) as http, ThreadPoolExecutor() as pool:
+        theirs = pool.submit(by_sdk, simulator, count, SUBMIT_PAUSE_S)
+        ours = by_parsegate(http, simulator, count, job_s)
+        return {f"{PARSEGATE}, jobs of {job_s} s": ours, f"{SDK}, jobs of {job_s} s": theirs.result()}
 
 
 def measure(folder: Path, *, is_full: bool) -> Mapping[str, Sequence[float]]:

@@ -48,6 +48,7 @@ EXPECTED_OUTPUT = {
     "flight": ["| 4 in flight |", "- Reached: all are completed, and none is paid twice: 0"],
     "folder": ["| 12 files, embedded server |", "- Reached: files without exactly one job and one result: 0"],
     "large-results": ["| `items`, five at once |", "- Reached: the server stays under 800 MB"],
+    "long-poll": ["| Polling |", "| Long poll, while 100 other requests wait |"],
     "mailbox": ["| its own server |", "- Reached: each process stays under 300 MB"],
     "store": ["- Reached: a document takes at most 10 requests", "- Reached: an artifact takes at most 2"],
     "scans": ["| Shadow |", "- Reached: no more errors than plain Tesseract"],
