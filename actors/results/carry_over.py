@@ -15,7 +15,7 @@ from domain.errors import DocumentRefused, FileArchived, ResultLost
 from domain.job import events
 from domain.job.columns import JobColumns
 from domain.job.coverage import needed_pages, offer_of, pages_from, parsed_at_of, wanted_pages
-from domain.job.documents import ParsedDocument, ParsedPage
+from domain.job.documents import ParsedDocument
 from domain.job.earlier_releases import sources_of
 from domain.job.local_version import has_outdated_pages
 from domain.job.offers import Offer
@@ -121,30 +121,33 @@ def _parse_again(
     A page that routing kept may now be hard. A fallback page that the job is to replace anyway is not parsed.
     """
     routed = pages_from(stored.pages, {Provenance.LOCAL}, default=Provenance.REAL)
-    pages, reasons = _route_again(context, job, routed)
-    warnings: tuple[str, ...] = ()
+    still_easy, reasons = _route_again(context, job, routed)
+    pages = list(still_easy.pages)
+    warnings = still_easy.warnings
     fallbacks = pages_from(stored.pages, {Provenance.MOCK}, default=Provenance.REAL)
     reasons |= {page.page_number: page.reason for page in stored.pages if page.page_number in fallbacks and page.reason}
     if to_parse := fallbacks - remaining:
         with suppress(DocumentRefused):
             parsed = parse_pages(context, job, str(to_parse))
             pages += (replace(page, provenance=Provenance.MOCK) for page in parsed.pages)
-            warnings = parsed.warnings
+            warnings += parsed.warnings
     return ParsedDocument(tuple(sorted(pages, key=lambda page: page.page_number)), warnings=warnings), reasons
 
 
-def _route_again(context: Context, job: Job, routed: PageSet) -> tuple[list[ParsedPage], dict[int, str]]:
-    """Return those of the `routed` pages that are still easy, and the reason of each other one.
+def _route_again(context: Context, job: Job, routed: PageSet) -> tuple[ParsedDocument, dict[int, str]]:
+    """Return those of the `routed` pages that are still easy, with the file's warnings, and each other one's reason.
 
     The job's whole selection is classified, as for a new submission, because a page's verdict depends on the others.
     For example, only the first page with a running logo is paid for.
     """
     if not routed:
-        return [], {}
+        return NO_PAGES, {}
     selection = None if job.pages_guessed else wanted_pages(job)
-    easy, reasons = divide(classify_pages(context, job, selection))
-    still_easy = [page for page in easy if page.page_number in routed]
-    return still_easy, {number: reason for number, reason in reasons.items() if number in routed}
+    classified = classify_pages(context, job, selection)
+    easy, reasons = divide(classified)
+    still_easy = tuple(page for page in easy if page.page_number in routed)
+    hard_reasons = {number: reason for number, reason in reasons.items() if number in routed}
+    return ParsedDocument(still_easy, warnings=classified.warnings), hard_reasons
 
 
 def pages_parsed_on(tier: str, job: Job, stored: ParsedDocument) -> PageSet:

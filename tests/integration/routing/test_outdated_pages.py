@@ -10,6 +10,7 @@ from domain.job.callers import new_command_id
 from domain.job.documents import UNVERIFIED_WARNING
 from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
+from domain.result.damage_warnings import DAMAGED_WARNING
 from domain.settings import Mode
 from models.admin.tokens import TokenScope
 from models.tables import Job
@@ -17,6 +18,7 @@ from parsegate_local.pool import ParserPool
 from tests.support.local_versions import PDF_CHANGED, WORD_CHANGED, with_older_changes
 from tests.support.page_ranges import daily_budget, result, retry, run, submit
 from tests.support.routed_jobs import LOCAL, PAID, origins, routed
+from tests.support.samples.damaged_pdfs import PACKED, with_stream
 from tests.support.samples.local_parsing import saved
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.samples.routed_files import presentation, word_pages, workbook
@@ -42,7 +44,7 @@ def earlier_release(site, monkeypatch):
         def classify(self, content, *, pages, **_):
             easy = parse_wrongly(self, content, "a.pdf", target_pages=",".join(map(str, kept))).pages
             classes = (PageClass(n, PageReason.PLAIN_TEXT if n in kept else PageReason.TABLE) for n in pages)
-            return ClassifiedPages(tuple(classes), easy)
+            return ClassifiedPages(tuple(classes), tuple(replace(page, warnings=()) for page in easy))
 
         with monkeypatch.context() as patch:
             patch.setattr(ParserPool, "parse", parse_wrongly)
@@ -79,6 +81,20 @@ def test_a_page_that_is_no_longer_easy_is_paid_for_once(site, asked, earlier_rel
     second = run(site, routed(site, "pTT"))
     assert (origins(site, first["job_id"]), asked) == ([LOCAL, PAID, CACHED], ["3", "2"])
     assert (second["credits"], is_wrong(site, second["job_id"])) == (0, False)
+
+
+@pytest.mark.parametrize("is_retry", [False, True], ids=["duplicate", "retry"])
+def test_a_renewal_that_buys_pages_because_of_damage_names_the_damage(site, asked, earlier_release, is_retry):
+    content = with_stream(PACKED[:-4] + b"oops")
+    with earlier_release(1):
+        old = run(site, submit(site, content, routing="auto"))
+    assert not old["warnings"]
+
+    renewed = run(site, retry(site, old["job_id"]) if is_retry else submit(site, content, routing="auto"))
+    duplicate = run(site, submit(site, content, routing="auto"))
+
+    assert renewed["warnings"] == duplicate["warnings"] == [DAMAGED_WARNING]
+    assert asked == ["2", "1"]
 
 
 def test_a_retry_parses_the_old_local_pages_again(site, asked, earlier_release):
