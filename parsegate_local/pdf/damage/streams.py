@@ -9,6 +9,8 @@ from collections.abc import Iterator
 from typing import BinaryIO, Final, NamedTuple
 
 from parsegate_local.file_types.file_kind import file_size
+from parsegate_local.pdf.damage.lengths import ReferencedLengths
+from parsegate_local.pdf.damage.search import blocks, find, read
 
 MAX_INFLATED_BYTES: Final = 256 * 1024 * 1024
 """For one file. That takes about a second, and covers 20,000 pages of text."""
@@ -18,11 +20,11 @@ _MIN_STREAM_BYTES: Final = 16
 """A shorter stream has no text. Some programs declare an empty glyph as compressed, although it is not."""
 _MIN_STREAM_COST: Final = 2048
 """Finding a stream takes about as long as inflating this many bytes."""
+MAX_STREAMS: Final = MAX_INFLATED_BYTES // _MIN_STREAM_COST
+"""No search for damage looks at more streams of one file."""
 _ASCII85_COST: Final = 40
 """Decoding a byte of ASCII85 takes about as long as inflating this many."""
 _BLOCK_BYTES: Final = 8192
-_FIRST_SEARCH_BYTES: Final = 1024
-_MAX_SEARCH_BYTES: Final = 64 * 1024
 _MAX_DICTIONARY_BYTES: Final = 16 * 1024
 _KEYWORD_BYTES: Final = 16
 """Enough for a keyword with the white space around it."""
@@ -72,7 +74,7 @@ class Stream(NamedTuple):
 def broken_streams(content: BinaryIO) -> Iterator[Stream]:
     """Yield the broken streams that text may depend on, until the budget is used. Encrypted ones look broken too."""
     budget_bytes = MAX_INFLATED_BYTES
-    for stream in _streams(content):
+    for stream in find_streams(content):
         budget_bytes -= _MIN_STREAM_COST
         if budget_bytes <= 0:
             return
@@ -85,7 +87,7 @@ def broken_streams(content: BinaryIO) -> Iterator[Stream]:
         if length < _MIN_STREAM_BYTES or reading_cost > limit_bytes:
             continue
         budget_bytes -= reading_cost
-        data = _read(content, stream.start, length)
+        data = read(content, stream.start, length)
         try:
             if filters["ascii85"]:
                 data = base64.a85decode(data.partition(b"~")[0])
@@ -139,34 +141,54 @@ def _verify_checksum(data: bytes, position: int, checksum: int) -> None:
         raise zlib.error("wrong checksum")
 
 
-def _streams(content: BinaryIO) -> Iterator[Stream]:
+def find_streams(content: BinaryIO) -> Iterator[Stream]:
+    """Yield the streams in the order of the file. Those of an attached PDF are only the data of its stream."""
+    lengths = ReferencedLengths(content)
     position = 0
     while keyword := _find_start(content, position):
         dictionary_start = max(position, keyword.start - _MAX_DICTIONARY_BYTES)
-        before = _read(content, dictionary_start, keyword.start - dictionary_start)
+        before = read(content, dictionary_start, keyword.start - dictionary_start)
         _, _, dictionary = before.rpartition(b"endobj")
-        stream = _delimit(content, dictionary, keyword.stop)
+        stream = _delimit(content, dictionary, keyword.stop, lengths)
         yield stream
         position = stream.end
 
 
-def _delimit(content: BinaryIO, dictionary: bytes, start: int) -> Stream:
+def _delimit(content: BinaryIO, dictionary: bytes, start: int, lengths: ReferencedLengths) -> Stream:
     """Return the stream whose data begins at `start`. Like PDFium, trust its length only if the keyword follows."""
     if b">>" not in dictionary:  # The keyword was only a word in a title or comment.
         return Stream(dictionary, start, start, has_wrong_length=False)
     length = _LENGTH.search(dictionary)
     if length is None:
-        return Stream(dictionary, start, _find_end(content, start), has_wrong_length=False)
+        end = _find_referenced_end(content, dictionary, start, lengths)
+        return Stream(dictionary, start, end, has_wrong_length=False)
     stated_end = start + int(length[1])
-    if _read(content, stated_end, _KEYWORD_BYTES).lstrip().startswith(_END):
+    if _is_end(content, stated_end):
         return Stream(dictionary, start, stated_end, has_wrong_length=False)
     end = _find_end(content, start)
     return Stream(dictionary, start, end, has_wrong_length=True, is_cut=stated_end - end > _MAX_END_BYTES)
 
 
+def _find_referenced_end(content: BinaryIO, dictionary: bytes, start: int, lengths: ReferencedLengths) -> int:
+    """Return the end of a stream whose length is in another object.
+
+    Looking that up is slow. Only an attachment needs it, because its data may have the keyword that ends a stream.
+    """
+    is_attachment = b"/EmbeddedFile" in dictionary or b"%PDF-" in read(content, start, _KEYWORD_BYTES)
+    if is_attachment:
+        for length in lengths.candidates(dictionary):
+            if _is_end(content, start + length):
+                return start + length
+    return _find_end(content, start)
+
+
+def _is_end(content: BinaryIO, position: int) -> bool:
+    return read(content, position, _KEYWORD_BYTES).lstrip().startswith(_END)
+
+
 def _find_start(content: BinaryIO, position: int) -> range | None:
     """Return the place of the keyword that starts the next stream."""
-    for offset, block in _blocks(content, position):
+    for offset, block in blocks(content, position, overlap_bytes=_KEYWORD_BYTES):
         if found := _START.search(block):
             return range(offset + found.start(), offset + found.end())
     return None
@@ -174,21 +196,5 @@ def _find_start(content: BinaryIO, position: int) -> range | None:
 
 def _find_end(content: BinaryIO, position: int) -> int:
     """Return the position of the keyword that ends a stream, or else the end of the file."""
-    for offset, block in _blocks(content, position):
-        if (index := block.find(_END)) >= 0:
-            return offset + index
-    return file_size(content)
-
-
-def _blocks(content: BinaryIO, position: int) -> Iterator[tuple[int, bytes]]:
-    """Yield growing blocks, each with its position. They overlap, so that each keyword is whole in one of them."""
-    size = _FIRST_SEARCH_BYTES
-    while block := _read(content, position, size + _KEYWORD_BYTES):
-        yield position, block
-        position += size
-        size = min(2 * size, _MAX_SEARCH_BYTES)
-
-
-def _read(content: BinaryIO, start: int, length: int) -> bytes:
-    content.seek(start)
-    return content.read(length)
+    end = find(content, _END, position)
+    return file_size(content) if end is None else end

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 from collections.abc import Iterator
 from contextlib import closing
 from itertools import chain
@@ -11,11 +12,13 @@ from typing import BinaryIO, Final
 import pypdfium2 as pdfium
 import pypdfium2.raw as pdfium_c
 
+from domain.errors import DocumentRefused
 from domain.result.damage_warnings import DAMAGED_WARNING, SIGNED_WARNING
 from parsegate_local.file_types.file_kind import file_size
 from parsegate_local.pdf.damage.comparison import have_same_pages
 from parsegate_local.pdf.damage.envelope import is_in_pieces, join_pieces
 from parsegate_local.pdf.damage.streams import Stream, broken_streams
+from parsegate_local.pdf.damage.zeros import has_wiped_objects
 from parsegate_local.pdf.document import open_pdf
 from parsegate_local.pdfium import PDFIUM_LOCK
 from parsegate_local.process.steps import Steps
@@ -26,6 +29,8 @@ _MIN_TEXT_SHARE: Final = 0.1
 """Of an encrypted file's bytes. With less it is mostly images, and decrypting it would slow routing down by half."""
 _SMALL_FILE_BYTES: Final = 128 * 1024
 """Decrypting this much takes a few milliseconds."""
+# For example "/Thumb 12 0 R", as PDFium writes it.
+_THUMBNAIL: Final = re.compile(rb"/Thumb \d+ 0 R")
 
 
 def find_damage(content: BinaryIO, steps: Steps) -> str | None:
@@ -39,11 +44,12 @@ def find_damage(content: BinaryIO, steps: Steps) -> str | None:
             return SIGNED_WARNING
         content = extracted
     steps.begin(())
-    return DAMAGED_WARNING if _has_damaged_stream(content, may_copy=may_copy) else None
+    is_damaged = has_wiped_objects(content) or _has_damaged_stream(content, may_copy=may_copy)
+    return DAMAGED_WARNING if is_damaged else None
 
 
 def _has_damaged_stream(content: BinaryIO, *, may_copy: bool) -> bool:
-    """Whether a stream that looks broken is neither just encrypted, nor left over from an earlier revision."""
+    """Whether a stream that looks broken is not just encrypted, part of a thumbnail, or left over from a revision."""
     broken = broken_streams(content)
     first = next(broken, None)
     if first is None:
@@ -60,7 +66,7 @@ def _has_damaged_stream(content: BinaryIO, *, may_copy: bool) -> bool:
         copy = _copy_pages(document) if may_copy else None
     if copy is None:
         return not is_encrypted
-    return any(broken_streams(copy))
+    return any(broken_streams(copy)) and any(broken_streams(_without_thumbnails(copy)))
 
 
 def _is_worth_decrypting(content: BinaryIO, text_streams: Iterator[Stream]) -> bool:
@@ -71,7 +77,7 @@ def _is_worth_decrypting(content: BinaryIO, text_streams: Iterator[Stream]) -> b
     return text_bytes >= _MIN_TEXT_SHARE * size
 
 
-def _copy_pages(document: pdfium.PdfDocument) -> BinaryIO | None:
+def _copy_pages(document: pdfium.PdfDocument) -> io.BytesIO | None:
     """Return a PDF with only the streams that the pages use, decrypted but still compressed. None if PDFium fails."""
     copy = io.BytesIO()
     with closing(pdfium.PdfDocument.new()) as pages:
@@ -81,3 +87,18 @@ def _copy_pages(document: pdfium.PdfDocument) -> BinaryIO | None:
         except pdfium.PdfiumError:
             return None
     return copy
+
+
+def _without_thumbnails(copy: io.BytesIO) -> io.BytesIO:
+    """Return a copy without the streams that only its thumbnails use. Their palettes look like any other stream.
+
+    PDFium cannot remove a thumbnail, so each reference is overwritten with spaces, which keeps the index valid.
+    """
+    unlinked, count = _THUMBNAIL.subn(lambda reference: b" " * len(reference[0]), copy.getvalue())
+    if not count:
+        return copy
+    try:
+        with PDFIUM_LOCK, open_pdf(io.BytesIO(unlinked)) as document:
+            return _copy_pages(document) or copy
+    except DocumentRefused:
+        return copy

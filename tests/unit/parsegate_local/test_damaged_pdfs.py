@@ -8,7 +8,11 @@ import pytest
 from fpdf.enums import EncryptionMethod
 
 from domain.errors import DocumentRefused
+from domain.result.damage_warnings import DAMAGED_WARNING
 from parsegate_local.classifier.pages import classify_pdf
+from parsegate_local.pdf.damage import verdict
+from parsegate_local.pdf.damage.verdict import find_damage
+from parsegate_local.process.steps import Steps
 from tests.support.samples.damaged_pdfs import BROKEN, FLATE, FORM, PACKED, PROSE, signed, with_stream
 from tests.support.samples.documents import new_pdf
 from tests.support.samples.drawn_pages import pdf, reasons
@@ -42,7 +46,7 @@ def unclosed():
 
 def updated(content, data):
     """Append a revision that replaces the stream of `with_stream`."""
-    previous_index = int(content.split()[-2])
+    previous_index = int(content.rpartition(b"startxref")[2].split()[0])
     body = content + b"\n3 0 obj\n" + stream(FORM + FLATE, data) + b"\nendobj\n"
     index = b"xref\n3 1\n%010d 00000 n \n" % (len(content) + 1)
     return body + index + b"trailer<</Size 8/Root 1 0 R/Prev %d>>\nstartxref\n%d\n%%%%EOF" % (previous_index, len(body))
@@ -58,6 +62,34 @@ def encrypted(method):
     return bytes(document.output())
 
 
+def with_thumbnail(form):
+    """Prose, and a page that draws the stream `form`. Their thumbnail has a broken palette."""
+    thumbnail = stream(b"/Width 8/Height 8/BitsPerComponent 8/ColorSpace 5 0 R", bytes(64))
+    objects = [stream(FORM + FLATE, form), thumbnail, b"[/Indexed/DeviceRGB 255 6 0 R]", stream(FLATE, BROKEN)]
+    return pdf(PROSE, b"/S Do", resources=b"/XObject<</S 3 0 R>>", page=b"/Thumb 4 0 R", objects=objects)
+
+
+def with_attachment(data, entries=b"/Type/EmbeddedFile", *, form=PACKED, is_length_first=False):
+    """Prose, and a page that draws the stream `form`. An attachment before it has its length in another object."""
+    length_number = 3 if is_length_first else 4
+    attachment = b"<<%b/Length %d 0 R>>stream\n%b\nendstream" % (entries, length_number, data)
+    length = b"%d" % len(data)
+    objects = [length, attachment] if is_length_first else [attachment, length]
+    return pdf(PROSE, b"/S Do", resources=b"/XObject<</S 5 0 R>>", objects=[*objects, stream(FORM + FLATE, form)])
+
+
+def wiped(content, number):
+    """Overwrite an object with zeros."""
+    start = content.index(b"\n%d 0 obj" % number) + 1
+    end = content.index(b"endobj", start) + len(b"endobj")
+    return content[:start] + bytes(end - start) + content[end:]
+
+
+LONG_PAGES = pdf(*[PROSE + b" " * 2048] * 3)
+DAMAGED_ATTACHMENT = pdf(objects=[b"5", b"7", *[stream(b"/Type/ObjStm" + FLATE, BROKEN)] * 2])
+"""Its own objects 3 and 4 are numbers too, like the length of the stream that holds it."""
+ZEROS = bytes(4096)
+
 DAMAGED = {
     "invalid data": with_stream(BROKEN),
     "invalid header": with_stream(b"??" + PACKED[2:]),
@@ -69,6 +101,8 @@ DAMAGED = {
     "form that may draw images": with_stream(BROKEN, FORM + FLATE + b"/Resources<</ProcSet[/ImageB]>>/Metadata 9 0 R"),
     "object stream": pdf(PROSE, objects=[stream(b"/Type/ObjStm/N 1/First 4" + FLATE, BROKEN)]),
     "latest revision": updated(INTACT, BROKEN),
+    "beside a thumbnail's broken palette": with_thumbnail(BROKEN),
+    "after an attached PDF": with_attachment(DAMAGED_ATTACHMENT, form=BROKEN),
 }
 HARMLESS = {
     "no checksum": with_stream(PACKED[:-4]),
@@ -83,6 +117,24 @@ HARMLESS = {
     "length counts a missing checksum": INTACT.replace(PACKED, PACKED[:-4]),
     "earlier revision": updated(with_stream(BROKEN), PACKED),
     "unused stream": pdf(PROSE, objects=[stream(FLATE, BROKEN)]),
+    "palette of a thumbnail": with_thumbnail(PACKED),
+}
+ATTACHED = {
+    "length after it": with_attachment(DAMAGED_ATTACHMENT),
+    "length before it": with_attachment(DAMAGED_ATTACHMENT, is_length_first=True),
+    "without a type": with_attachment(DAMAGED_ATTACHMENT, b""),
+    "in stored blocks": with_attachment(zlib.compress(DAMAGED_ATTACHMENT, level=0), b"/Type/EmbeddedFile" + FLATE),
+    "with wiped objects": with_attachment(wiped(LONG_PAGES, 6)),
+}
+HARMLESS_ZEROS = {
+    "in a stream": pdf(PROSE, objects=[stream(IMAGE, ZEROS)]),
+    "in a stream whose length is elsewhere": with_attachment(ZEROS, IMAGE),
+    "in a stream whose length is wrong": pdf(PROSE, objects=[stream(IMAGE, ZEROS)]).replace(b"h 4096", b"h 1000"),
+    "after the end": INTACT + ZEROS,
+    "after the end and other bytes": INTACT + b"left over" + ZEROS,
+    "between two revisions": updated(INTACT + b"\r\n" + ZEROS, PACKED),
+    "in the room for a signature": pdf(PROSE, objects=[b"<</Type/Sig/Contents(signature%b)>>" % ZEROS]),
+    "too few": pdf(PROSE, objects=[b"null" + bytes(2047)]),
 }
 WITHOUT_TEXT = {
     "image": stream(IMAGE + FLATE, BROKEN),
@@ -101,6 +153,32 @@ def test_a_broken_stream_gives_every_page_a_warning_and_routing_keeps_none(kind)
 @pytest.mark.parametrize("kind", HARMLESS)
 def test_a_flaw_that_loses_no_text_is_no_damage(kind):
     assert_kept(HARMLESS[kind])
+
+
+@pytest.mark.parametrize("kind", ATTACHED)
+def test_an_attached_pdf_whose_length_is_a_reference_is_not_checked(kind):
+    assert_kept(ATTACHED[kind])
+
+
+@pytest.mark.parametrize("number", [4, 6, 8], ids=["first page", "middle page", "last page"])
+def test_zeros_that_wipe_a_whole_object_are_damage(number):
+    assert_warned(wiped(LONG_PAGES, number), "damaged")
+
+
+def test_harmless_zeros_hide_no_later_ones():
+    content = pdf(PROSE, PROSE + b" " * 2048, objects=[b"(%b)" % ZEROS])
+    assert_warned(wiped(content, 7), "damaged")
+
+
+@pytest.mark.parametrize("padding", range(0, 9000, 997))
+def test_two_kilobytes_of_zeros_are_found_wherever_they_start(padding):
+    content = pdf(PROSE, objects=[b"null" + b" " * padding + bytes(2048)])
+    assert find_damage(io.BytesIO(content), Steps()) == DAMAGED_WARNING
+
+
+@pytest.mark.parametrize("kind", HARMLESS_ZEROS)
+def test_zeros_that_wipe_nothing_are_no_damage(kind):
+    assert find_damage(io.BytesIO(HARMLESS_ZEROS[kind]), Steps()) is None
 
 
 @pytest.mark.parametrize("kind", WITHOUT_TEXT)
@@ -124,6 +202,12 @@ def test_an_encrypted_file_with_overwritten_bytes_is_damaged():
     assert_warned(before + keyword + b"changed" + after[7:], "damaged")
 
 
+def test_a_file_that_is_too_large_to_confirm_is_damaged_unless_it_is_encrypted(monkeypatch):
+    monkeypatch.setattr(verdict, "MAX_COPIED_BYTES", 0)
+    assert_warned(with_stream(BROKEN), "damaged")
+    assert_kept(encrypted(EncryptionMethod.RC4))
+
+
 @pytest.mark.parametrize("is_later_sample", [False, True])
 def test_an_intact_page_of_a_damaged_file_is_not_kept_when_selected_alone(is_later_sample):
     classified = classify_pdf(io.BytesIO(with_stream(BROKEN)), [1], is_later_sample=is_later_sample)
@@ -139,6 +223,10 @@ def test_a_huge_stream_is_not_inflated_to_its_end_and_hides_no_later_damage():
 @pytest.mark.parametrize("place", [PACKED[20:], b"Tj"], ids=["compressed", "uncompressed"])
 def test_a_signature_that_cuts_through_text_gets_the_advice_to_extract_the_pdf(place):
     assert_warned(signed(INTACT, INTACT.rindex(place) + 1), "Extract the PDF")
+
+
+def test_the_advised_command_writes_the_pdf_unchanged_on_windows():
+    assert_warned(signed(INTACT, INTACT.rindex(b"Tj") + 1), " -binary ")
 
 
 def test_a_signed_file_that_is_read_whole_stays_free():
