@@ -29,10 +29,9 @@ from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.draft import Draft, draft_page, set_running_lines_apart
 from parsegate_local.pdf.engine import Engine, Layout, open_engine
 from parsegate_local.pdf.geometry import Box
-from parsegate_local.pdf.ink.examine import Evidence, examine_page
+from parsegate_local.pdf.ink.examine import examine_page
 from parsegate_local.pdf.ink.figures import has_large_picture
 from parsegate_local.pdf.ink.mapping import FontChecker
-from parsegate_local.pdf.ink.marks import image_share
 from parsegate_local.pdf.ink.visibility import COVERED
 from parsegate_local.pdf.layout.headings.outline import Outline
 from parsegate_local.pdf.ocr.pages import MAX_BLANK_INK, ScannedPages, Unreadable
@@ -40,14 +39,11 @@ from parsegate_local.pdf.ocr.render import render_page
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.placeholders import find_placeholder
 from parsegate_local.pdf.second_opinion import found_tables, found_words, undrawn_field_values
+from parsegate_local.pdf.stamped_scans import is_stamped_scan
 from parsegate_local.process.steps import Steps
 
 _MAX_WRONG_SHARE: Final = 0.3
 """With more wrong characters, a page's text layer is of no use."""
-_MAX_STAMP_CHARACTERS: Final = 200
-"""A scan may carry a little real text, such as a page number or the name of the scanning app."""
-_MIN_SCAN_COVERAGE: Final = 0.4
-"""Of the page's area. A scanned receipt or half sheet fills less than the page."""
 
 
 def read_pdf(
@@ -164,7 +160,7 @@ class PageReader:
         is_form = evidence.has_annotations and source.has_form
         if (is_form or draft.may_have_unruled_table) and (layout := source.engine.analyze(number)):
             _consult(layout, draft, evidence.hidden_annotations)
-        if _is_stamped_scan(evidence):
+        if is_stamped_scan(evidence):
             return self._read_stamped_scan(source, number, draft)
         if draft.parts or draft.notes:
             return draft
@@ -273,13 +269,6 @@ def _draft_of(layout: Layout) -> Draft:
         _consult(layout, draft)
     draft.doubts.clear()
     return draft
-
-
-def _is_stamped_scan(evidence: Evidence) -> bool:
-    """Whether a page is mostly picture and has a little text, which did not come from an earlier OCR."""
-    if evidence.is_ocr_layer or not 0 < len(evidence.glyphs) <= _MAX_STAMP_CHARACTERS:
-        return False
-    return image_share(evidence.page, [*evidence.marks, *evidence.background]) >= _MIN_SCAN_COVERAGE
 
 
 def _with_damage(page: ParsedPage, warning: str) -> ParsedPage:

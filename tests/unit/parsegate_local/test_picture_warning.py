@@ -11,6 +11,8 @@ from tests.support.samples.local_parsing import parse
 
 PROSE = paragraph(60, 200, f"{LEASE} {RENT}")
 FOOTER = paragraph(60, 750, f"{LEASE} {RENT}", width=140, size=7)
+LARGE_FOOTER = paragraph(60, 760, f"{LEASE} {RENT}"[:280], width=100)
+"""A scan with only small print in its margin is read with OCR instead."""
 
 
 def sheet(*line_tops, paper=255):
@@ -52,11 +54,11 @@ UNREAD = {
     "figure in thin strips": PROSE + b"".join(image("Stripes", 100, top, 300, 2) for top in range(350, 550, 2)),
     "figure with a typed label": PROSE + FIGURE + text(150, 400, "Sales by region"),
     "figure on a background": image("Pale") + PROSE + FIGURE,
-    "scan with a footer": image("Words") + FOOTER,
+    "scan with a footer": image("Words") + LARGE_FOOTER,
     "scan with a header": image("Words") + paragraph(60, 70, f"{LEASE} {RENT}"),
     "scan with a footer and a stamp": image("Words") + FOOTER + text(200, 250, "Received on 12 March"),
-    "scan of one line with a footer": image("Head") + FOOTER,
-    "scan in strips with a footer": tiles("Words", 600, 200) + FOOTER,
+    "scan of one line with a footer": image("Head") + LARGE_FOOTER,
+    "scan in strips with a footer": tiles("Words", 600, 200) + LARGE_FOOTER,
 }
 HARMLESS = {
     "logo": image("Words", 60, 20, 120, 60) + PROSE,
