@@ -54,6 +54,11 @@ FAULTS: Final[Mapping[str, str]] = MappingProxyType(
         "usage-zero-once": "the job is billed, but `usage.credits` is 0 on the first request",
         "usage-wrong": "the job is billed twice its price, and `usage.credits` reports that amount",
         "range-billed-as-whole": "a job with `target_pages` is billed for every page of its file",
+        # reading a document
+        "long-page-whole": "a page with more text than `max_page_text_bytes` is returned whole instead of cut",
+        "long-page-refused": "a job with such a page ends FAILED with DOCUMENT_TOO_LARGE",
+        "markdown-pictures-drawn": "a Markdown file's inline pictures are neither returned nor billed as text",
+        "markdown-refused": "a Markdown file's job ends FAILED with UNSUPPORTED_FILE_TYPE",
         # webhooks, for each event of each configuration
         "webhook-lost": "the event is never sent",
         "webhook-doubled": "the event is delivered twice, with the same event id",

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -37,6 +37,9 @@ NO_OLD_OFFICE: Final = "UNSUPPORTED_FILE_TYPE: the simulator cannot read DOC, XL
 BYTE_ORDER_MARKS: Final = {b"\xff\xfe": "utf-16", b"\xfe\xff": "utf-16", b"\xef\xbb\xbf": "utf-8-sig"}
 BINARY_BYTES: Final = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
 MAX_BYTES_PER_CHAR: Final = 4
+MARKDOWN_SUFFIXES: Final = (".md", ".markdown")
+# ![Logo](data:image/png;base64,iVBORw0KGgo=)
+INLINE_PICTURE: Final = re.compile(r"!\[([^\[\]]*)\]\(data:image/[^()]*\)")
 _KNOWN_EXTENSIONS: Final = (
     "bmp csv doc docm docx dot dotm epub fods fodt gif heic heif htm html jpeg jpg json key markdown md numbers odp "
     "ods odt pages png pot potm potx ppt pptm pptx prn rtf svg sxw tab tif tiff tsv txt vsdx webp xhtml xls xlsb xlsm "
@@ -61,6 +64,16 @@ class ExtractedDocument:
 
 
 @dataclass(frozen=True)
+class ReadingFaults:
+    """Other ways in which the provider may read a document. `llamaparse.simulator.faults.FAULTS` describes them."""
+
+    long_page_whole: bool = False
+    long_page_refused: bool = False
+    markdown_pictures_drawn: bool = False
+    markdown_refused: bool = False
+
+
+@dataclass(frozen=True)
 class DocumentReader:
     """Reads documents within the configured limits.
 
@@ -71,6 +84,7 @@ class DocumentReader:
 
     max_pages: int
     max_page_text_bytes: int
+    faults: ReadingFaults = field(default_factory=ReadingFaults)
 
     def read(self, path: Path, name: str, params: ParseParams) -> ExtractedDocument:
         """Read the selected pages.
@@ -112,8 +126,17 @@ class DocumentReader:
                 return Content("document", list(html_pages(text)))
             case "csv":
                 return Content("text", list(csv_pages(text, "\t" if name.lower().endswith(".tsv") else None)))
+            case "markdown":
+                return self._read_markdown(text)
             case _:
                 return Content("text", list(text_pages(text)))
+
+    def _read_markdown(self, text: str) -> Content:
+        if self.faults.markdown_refused:
+            raise UnreadableDocument("UNSUPPORTED_FILE_TYPE")
+        if self.faults.markdown_pictures_drawn:
+            text = INLINE_PICTURE.sub(r"\1", text)
+        return Content("text", list(text_pages(text)))
 
     def _select_pages(self, content: Content, selection: PageSelection) -> ExtractedDocument:
         all_pages = content.pages
@@ -140,8 +163,11 @@ class DocumentReader:
 
     def _truncate(self, page: Page) -> Page:
         limit = self.max_page_text_bytes
-        if max(len(page.text), len(page.markdown)) * MAX_BYTES_PER_CHAR <= limit:
+        size = max(len(page.text.encode(errors="replace")), len(page.markdown.encode(errors="replace")))
+        if size <= limit or self.faults.long_page_whole:
             return page
+        if self.faults.long_page_refused:
+            raise UnreadableDocument("DOCUMENT_TOO_LARGE")
         text, markdown = (value.encode()[:limit].decode(errors="ignore") for value in (page.text, page.markdown))
         return replace(page, text=text, markdown=markdown)
 
@@ -213,4 +239,6 @@ def _text_kind(name: str, text: str) -> str:
         ("<!doctype html", "<html")
     ):
         return "html"
+    if suffix in MARKDOWN_SUFFIXES:
+        return "markdown"
     return "csv" if suffix in (".csv", ".tsv") else "text"

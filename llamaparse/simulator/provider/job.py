@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Final
 
 from llamaparse.simulator.api.parse_request import Event, ParseParams
-from llamaparse.simulator.formats.documents import ExtractedDocument
+from llamaparse.simulator.formats.documents import ExtractedDocument, ReadingFaults
 from llamaparse.simulator.provider.billing import Bill
 from llamaparse.simulator.provider.files import StoredFile
 from llamaparse.simulator.provider.webhooks import Channel
@@ -67,6 +67,7 @@ class JobFaults:
     usage_zero_once: bool
     usage_wrong: bool
     range_billed_as_whole: bool
+    reading: ReadingFaults
 
 
 @dataclass(eq=False)

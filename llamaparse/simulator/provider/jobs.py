@@ -18,7 +18,7 @@ import httpx
 from llamaparse.simulator.api.parse_request import ParseParams
 from llamaparse.simulator.errors import ApiError
 from llamaparse.simulator.faults import Faults
-from llamaparse.simulator.formats.documents import DocumentReader, ExtractedDocument
+from llamaparse.simulator.formats.documents import DocumentReader, ExtractedDocument, ReadingFaults
 from llamaparse.simulator.formats.pages import NO_TEXT_LAYER, UnreadableDocument
 from llamaparse.simulator.provider.background import BackgroundTasks
 from llamaparse.simulator.provider.billing import compute_bill
@@ -61,7 +61,6 @@ class JobStore:
         self._faults = faults
         self._webhooks = webhooks
         self._background = background
-        self._reader = DocumentReader(settings.max_document_pages, settings.max_page_text_bytes)
         self._latency = random.Random(f"{settings.seed}/latency")  # noqa: S311 - repeatable, not secret
         self._threads = ThreadPoolExecutor(PARSE_THREADS, thread_name_prefix="simulator-parse")
         self._client: httpx.AsyncClient | None = None
@@ -197,6 +196,12 @@ class JobStore:
             usage_zero_once=fires("usage-zero-once"),
             usage_wrong=fires("usage-wrong"),
             range_billed_as_whole=fires("range-billed-as-whole"),
+            reading=ReadingFaults(
+                long_page_whole=fires("long-page-whole"),
+                long_page_refused=fires("long-page-refused"),
+                markdown_pictures_drawn=fires("markdown-pictures-drawn"),
+                markdown_refused=fires("markdown-refused"),
+            ),
         )
 
     async def _process(self, job: Job) -> None:
@@ -246,9 +251,11 @@ class JobStore:
                 return hit.result, True
         else:
             file = job.source
+        settings = self._settings
+        reader = DocumentReader(settings.max_document_pages, settings.max_page_text_bytes, job.faults.reading)
         try:
             document = await asyncio.get_running_loop().run_in_executor(
-                self._threads, self._reader.read, file.path, job.name, job.params
+                self._threads, reader.read, file.path, job.name, job.params
             )
         except OSError as error:
             raise UnreadableDocument("FILE_NOT_FOUND") from error

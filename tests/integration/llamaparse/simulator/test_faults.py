@@ -29,6 +29,7 @@ from tests.support.provider.simulator_control import (
     upload,
 )
 from tests.support.provider.simulator_webhooks import hook, settled, signature_of
+from tests.support.samples.long_sheets import LAST_ROW, sheet_of
 from tests.support.system.processes import Program
 from tests.support.waiting import poll_ticks
 
@@ -298,6 +299,41 @@ def test_range_billed_as_whole(sdk: LlamaCloud, provider: Provider, pdf: Path) -
     provider.faults(range_billed_as_whole=1)
     assert credits_of(sdk, parse(sdk, upload(sdk, pdf), page_ranges={"target_pages": "2"})) == 9
     assert provider.stats()["credits_billed"] == 9
+
+
+# Reading a document
+
+PICTURE = "Before.\n\n![Logo](data:image/png;base64," + "QUJD" * 2000 + ")\n\nAfter."
+
+
+def parse_file(sdk: LlamaCloud, path: Path, content: bytes) -> Any:
+    path.write_bytes(content)
+    return finished(sdk, parse(sdk, upload(sdk, path)), ["text", "usage"])
+
+
+def test_long_page_whole(sdk: LlamaCloud, provider: Provider, tmp_path: Path) -> None:
+    provider.faults(long_page_whole=1)
+    assert LAST_ROW in parse_file(sdk, tmp_path / "a.xlsx", sheet_of(100)).text.pages[0].text
+
+
+def test_long_page_refused(sdk: LlamaCloud, provider: Provider, tmp_path: Path) -> None:
+    provider.faults(long_page_refused=1)
+    assert parse_file(sdk, tmp_path / "a.xlsx", sheet_of(100)).job.error_message == "DOCUMENT_TOO_LARGE"
+    assert parse_file(sdk, tmp_path / "b.xlsx", sheet_of(30)).job.status == "COMPLETED"
+
+
+def test_markdown_pictures_drawn(sdk: LlamaCloud, provider: Provider, tmp_path: Path) -> None:
+    provider.faults(markdown_pictures_drawn=1)
+    result = parse_file(sdk, tmp_path / "a.md", PICTURE.encode())
+    (page,) = result.text.pages
+    assert "Before.\n\nLogo\n\nAfter." in page.text
+    assert result.job.usage.credits == 3
+
+
+def test_markdown_refused(sdk: LlamaCloud, provider: Provider, tmp_path: Path) -> None:
+    provider.faults(markdown_refused=1)
+    assert parse_file(sdk, tmp_path / "a.md", b"Text.").job.error_message == "UNSUPPORTED_FILE_TYPE"
+    assert parse_file(sdk, tmp_path / "a.txt", b"Text.").job.status == "COMPLETED"
 
 
 # Webhooks
