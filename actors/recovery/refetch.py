@@ -24,7 +24,7 @@ from domain.job.page_sets import PageSet
 from domain.job.parts import numbers_of
 from domain.job.sharing import SEARCH_ABANDONED_FOR, can_share, has_same_selection
 from domain.job.states import FROM_LOCAL_PARSER, AttemptState, JobState, Provenance
-from domain.result.damage_warnings import DAMAGE_WARNINGS
+from domain.result.lasting_warnings import gaps, lasting
 from domain.result.margins import without_margins
 from domain.result.missing_files import has_missing_files, is_about_missing_files
 from llamaparse.provider import Provider, ProviderResult
@@ -53,7 +53,7 @@ def refetch_result(context: Context, job_id: UUID) -> None:
     job = job_with_result(requested)
     source = _source_attempt(job)
     provider = None if source is None else provider_for(context, source)
-    if source is None or provider is None or (not _gaps(job) and is_intact(context.store, job)):
+    if source is None or provider is None or (not gaps(job.warnings) and is_intact(context.store, job)):
         return
     # Readers of a result that is gone for good must not use up the rate limit.
     take_permit(uuid5(job.job_id, "refetch"), min_interval_s=MIN_INTERVAL_S)
@@ -65,14 +65,9 @@ def refetch_result(context: Context, job_id: UUID) -> None:
         _keep_fetching_files(context, job.job_id)
 
 
-def _gaps(job: Job) -> list[str]:
-    """The job's warnings that another fetch may end. It cannot repair the submitted file."""
-    return [warning for warning in job.warnings or () if warning not in DAMAGE_WARNINGS]
-
-
 def _lacks_only_files(context: Context, job: Job) -> bool:
-    gaps = _gaps(job)
-    if not gaps or not all(map(is_about_missing_files, gaps)) or not is_intact(context.store, job):
+    warnings = gaps(job.warnings)
+    if not warnings or not all(map(is_about_missing_files, warnings)) or not is_intact(context.store, job):
         return False
     with open_archive(context.store, job) as archive:
         return archive is not None and knows_origins(archive)
@@ -104,7 +99,7 @@ def _refetch(context: Context, provider: Provider, job: Job, source: Attempt) ->
             if (stored := stack.enter_context(open_archive(context.store, job))) is not None:
                 stored.verify()
                 earlier = stored
-        if earlier is not None and not (_gaps(job) and _covers(result, earlier)):
+        if earlier is not None and not (gaps(job.warnings) and _covers(result, earlier)):
             # Only the Markdown or the pages were lost, or the provider has less now than the archive.
             replace_files(context, job, parsed)
         else:
@@ -166,8 +161,8 @@ def replace_files(context: Context, job: Job, parsed: ParsedDocument) -> None:
             Result.update(stored_bytes=size + kept_size).where(Result.job == job.job_id).execute()
             columns: JobColumns = {}
             if parsed.archive is not None:
-                damage = DAMAGE_WARNINGS.intersection(job.warnings or ()).difference(parsed.warnings)
-                columns = {"archive_bytes": parsed.archive.size, "warnings": [*damage, *parsed.warnings]}
+                kept = [warning for warning in lasting(job.warnings) if warning not in parsed.warnings]
+                columns = {"archive_bytes": parsed.archive.size, "warnings": [*kept, *parsed.warnings]}
             apply(context, job.job_id, FilesRestored(job_columns=columns))
 
 

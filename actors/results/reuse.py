@@ -24,6 +24,7 @@ from domain.job.plan import Plan
 from domain.job.sharing import has_same_selection
 from domain.job.states import JobState, Provenance
 from domain.job.submission import result_paths
+from domain.result.lasting_warnings import gaps
 from domain.result.stored import markdown_chunks, pages_of
 from models.jobs import records
 from models.jobs.redo import job_with_result
@@ -64,7 +65,7 @@ def copy_pages(context: Context, snapshot: Snapshot, plan: Plan) -> Snapshot | N
                 _correct_offer(context, source, replace(offer, is_lost=True))
             return snapshot
         outcome = store_part(context, snapshot, part)
-    if outcome and outcome.snapshot.job.state == JobState.COMPLETED and part.parsed.warnings:
+    if outcome and outcome.snapshot.job.state == JobState.COMPLETED and gaps(part.parsed.warnings):
         context.enqueue("refetch_result", job_id=job.job_id)
     return outcome.applied
 

@@ -20,8 +20,8 @@ from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.result.artifacts import IMAGE, Artifact
 from domain.result.completeness import Completeness
-from domain.result.damage_warnings import DAMAGE_WARNINGS
 from domain.result.image_pages import linking_pages, possible_pages
+from domain.result.lasting_warnings import lasting
 from domain.result.margins import margin_text, with_margins
 from domain.result.stored import pages_of
 from gateway.http.problems import Problem
@@ -161,7 +161,7 @@ class OcrResult:
         warnings = self.job.warnings or ()
         if has_mock_pages(self.job):
             return [warning for warning in warnings if warning != ENCODED_TEXT_WARNING]
-        return [warning for warning in warnings if warning in DAMAGE_WARNINGS]
+        return lasting(warnings)
 
     def _encoded_pages(self, name: str) -> Mapping[int, msgspec.Raw]:
         """A part's pages by number. Decoding all at once would stall the event loop, and take ten times the memory."""

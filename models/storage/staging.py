@@ -15,6 +15,7 @@ from domain.job.page_sets import PageSet
 from domain.job.parts import Part, numbers_of
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
+from domain.result.long_pages import with_long_page_warning
 from domain.result.missing_files import has_missing_files
 from domain.result.page_warnings import with_current_summary
 from domain.result.parts import StoredPart, by_provenance, combined_sha256, overlay, pages_to_add, parts_to_keep, union
@@ -213,6 +214,7 @@ def stage_part(store: Store, job: Job, part: Part, *, keep_stored: bool = True) 
                 sides, reasons = join_parts(opened)
                 parsed = stack.enter_context(as_one(store, job.job_id, sides, warnings))
         parsed = with_current_summary(parsed, summarized)
+        parsed = with_long_page_warning(parsed, part.provenance)
         # Unless they have just been bought, the pages may be from an earlier release.
         if to_merge or part.provenance is not Provenance.REAL:
             parsed = with_archived_margins(store, job.job_id, parsed)

@@ -1,0 +1,28 @@
+"""A chat says that the provider may have cut a page."""
+
+from domain.result.long_pages import LONG_PAGE_WARNING
+from tests.support.samples.long_sheets import LAST_ROW, sheet_of
+
+
+def test_a_cut_sheet_has_a_notice_and_a_repeat_is_free(site):
+    content = sheet_of(100)
+    for _ in range(2):
+        (page,) = site.process(content, "orders.xlsx").json()
+        assert LAST_ROW not in page["page_content"]
+        assert page["page_content"].endswith(f"[Parsegate: {LONG_PAGE_WARNING}]")
+    assert site.world.stats()["jobs_created"] == 1
+
+
+def test_a_shorter_sheet_has_no_such_notice(site):
+    (page,) = site.process(sheet_of(30), "orders.xlsx").json()
+    assert LAST_ROW in page["page_content"]
+    assert LONG_PAGE_WARNING not in page["page_content"]
+
+
+def test_the_local_model_reads_a_sheet_that_was_cut_whole(site):
+    content = sheet_of(100)
+    site.process(content, "orders.xlsx").raise_for_status()
+    (page,) = site.process(content, "orders.xlsx", {"Parsegate-Model": "local"}).json()
+    assert LAST_ROW in page["page_content"]
+    assert "[Parsegate:" not in page["page_content"]
+    assert site.world.stats()["jobs_created"] == 1
