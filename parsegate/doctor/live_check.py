@@ -29,7 +29,7 @@ from llamaparse.client import LlamaParseClient
 from llamaparse.provider import JobStatus
 from llamaparse.schemas import Job
 from models.admin.rejected_webhooks import rejections_for_job
-from parsegate.doctor import live_probes, live_routing
+from parsegate.doctor import live_probes, live_routing, live_text
 from parsegate.doctor.findings import Finding
 from parsegate.doctor.live_probes import REPORT_ADVICE
 from parsegate.doctor.live_session import TAG, TIER, LiveRun, Observation, Sample, UnexpectedBehaviour
@@ -59,7 +59,12 @@ class LiveFinding(Finding):
 def max_cost(prices: Prices) -> int:
     """Return the maximum cost of a run at the configured prices, in millicredits."""
     terms = pricing_terms(TIER, {}, prices)
-    return PAGES * terms.page_price + live_probes.spreadsheet_allowance(terms) + live_routing.max_cost(prices)
+    return (
+        PAGES * terms.page_price
+        + live_probes.spreadsheet_allowance(terms)
+        + live_routing.max_cost(prices)
+        + live_text.max_cost(terms)
+    )
 
 
 class LiveCheck:
@@ -107,6 +112,11 @@ class LiveCheck:
         )
         yield self._run_paid_check("failed job", lambda: live_probes.probe_failed_job(session, self._settle_s))
         yield self._run_paid_check("spreadsheet", lambda: live_probes.probe_spreadsheet(session, self._settle_s))
+        yield self._run_paid_check(
+            "Markdown picture", lambda: live_text.probe_markdown_picture(session, self._settle_s)
+        )
+        # Last, because its bill is the least certain, and one that is too high would skip the checks after it.
+        yield self._run_paid_check("long sheet", lambda: live_text.probe_long_sheet(session, self._settle_s))
 
     def _run_paid_check(self, name: str, check: Callable[[], Observation | str]) -> LiveFinding:
         """Run a check that creates a job, but only while the stated maximum cost is known to hold."""
@@ -126,7 +136,7 @@ class LiveCheck:
             return LiveFinding(name, False, redact(str(error)), _suggest_fix(error), error.reason)
         if isinstance(observation, str):
             observation = Observation("as_expected", observation)
-        return LiveFinding(name, True, redact(observation.message), observed=observation.observed)
+        return LiveFinding(name, True, redact(observation.message), observation.advice, observation.observed)
 
     def _pdf(self, text: str) -> Sample:
         return Sample("live-check.pdf", build_pdf([text, f"{SECOND_PAGE_TEXT} {self._session.check_id}"]))

@@ -132,7 +132,8 @@ def probe_failed_job(session: LiveRun, settle_s: float) -> Observation:
 def probe_spreadsheet(session: LiveRun, settle_s: float) -> Observation:
     """Whether a small workbook costs no more than Parsegate estimates."""
     cells = [[f"{session.check_id} {sheet} {row}" for row in range(CELLS_PER_SHEET)] for sheet in range(SHEETS)]
-    job = session.submit(Sample("live-check.xlsx", build_xlsx(cells), pages=SHEETS))
+    allowance = spreadsheet_allowance(session.terms())
+    job = session.submit(Sample("live-check.xlsx", build_xlsx(cells), pages=SHEETS, max_cost=allowance))
     require_completed(session, job.id, "a small workbook")
     billed, expected = session.cost(job.id, settle_s), spreadsheet_estimate(session.terms())
     description = f"{SHEETS} sheets of {CELLS_PER_SHEET} cells"

@@ -58,10 +58,11 @@ class UnexpectedBehaviour(ParsegateError):
 
 @dataclass(frozen=True)
 class Observation:
-    """Behaviour that Parsegate handles: a short code for programs, and a sentence."""
+    """Behaviour that Parsegate handles: a short code for programs, a sentence, and what to do about it."""
 
     observed: str
     message: str
+    advice: str = ""
 
 
 @dataclass(frozen=True)
@@ -71,6 +72,7 @@ class Sample:
     Args:
         pages: how many of its first pages the job wants.
         hard_page: the only one that is left for the provider after routing.
+        max_cost: the millicredits that it may cost, if the page limit does not cap its bill.
     """
 
     name: str
@@ -79,6 +81,7 @@ class Sample:
     hard_page: int | None = None
     tier: str = TIER
     options: Mapping[str, Any] = field(default_factory=dict)
+    max_cost: int | None = None
 
 
 @dataclass
@@ -117,7 +120,7 @@ class LiveRun:
 
     @property
     def has_overspent(self) -> bool:
-        """True if a job cost more than all its pages should."""
+        """True if a job cost more than its share of the stated maximum."""
         return any((self.billed[job_id] or 0) > amount for job_id, amount in self._max_costs.items())
 
     @property
@@ -180,7 +183,7 @@ class LiveRun:
             self.metadata_refusal = str(error)
         self.billed.setdefault(job.id, None)
         self.requests.setdefault(job.id, request)
-        self._max_costs[job.id] = sample.pages * self.terms(sample.tier).page_price
+        self._max_costs[job.id] = sample.max_cost or sample.pages * self.terms(sample.tier).page_price
         self._unfinished.add(job.id)
         self._project_ids.add(job.project_id)
         return job

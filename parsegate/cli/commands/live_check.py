@@ -38,7 +38,8 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
 
     It checks the key, price, result, webhook, list and cancellation, and that a routed job pays only for its hard page.
     It observes what the provider does with the same file twice, a failed job, Markdown on fast, a spreadsheet, a
-    download link and Parsegate's metadata. Its requests are built as a worker builds them.
+    sheet with more than 64 KB of text, a picture in Markdown, a download link and Parsegate's metadata. Its requests
+    are built as a worker builds them.
 
     It states its maximum cost and asks before it pays; no budget counts that cost. With PARSEGATE_PUBLIC_URL, start
     the gateway and a worker first: the event must reach them. It keeps within PARSEGATE_HOURLY_LIMIT, but does not
@@ -113,4 +114,7 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
 def _format_finding(finding: LiveFinding) -> str:
     if not finding.ok:
         return f"{finding.name}: DIFFERS, {finding.message.rstrip('.')}; {finding.fix}"
-    return f"{finding.name}: {'skipped' if finding.observed == 'skipped' else 'ok'}, {finding.message}"
+    verdict = "skipped" if finding.observed == "skipped" else "ok"
+    if finding.fix:
+        return f"{finding.name}: {verdict}, {finding.message.rstrip('.')}; {finding.fix}"
+    return f"{finding.name}: {verdict}, {finding.message}"

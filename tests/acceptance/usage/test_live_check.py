@@ -20,6 +20,7 @@ from tests.support.system.servers import free_port
 CHECKS: Final = (
     *("key", "wrong key", "create", "list", "metadata", "result", "price", "webhook", "fast Markdown", "link"),
     *("end is final", "routed job", "cancel", "unknown job", "same file", "failed job", "spreadsheet"),
+    *("Markdown picture", "long sheet"),
 )
 NEVER: Final = frozenset({"list_lag", "usage_never", "webhook_lost"})
 """Faults that make a check wait until it times out."""
@@ -71,8 +72,8 @@ def test_all_checks_pass_within_the_stated_cost(settings: Settings) -> None:
     assert [name for name, one in checks.items() if not one["well"]] == []
     assert tuple(checks) == CHECKS
     after = httpx.get(f"{simulator}/_sim/stats").json()
-    assert after["jobs_created"] - before["jobs_created"] == 6
-    assert after["credits_billed"] - before["credits_billed"] <= 21
+    assert after["jobs_created"] - before["jobs_created"] == 8
+    assert after["credits_billed"] - before["credits_billed"] <= 48
 
 
 def test_nothing_is_billed_without_confirmation(settings: Settings) -> None:
@@ -80,7 +81,7 @@ def test_nothing_is_billed_without_confirmation(settings: Settings) -> None:
     before = httpx.get(f"{simulator}/_sim/stats").json()["jobs_created"]
     done = check(settings, said="n\n")
     assert (done.returncode, done.stdout) == (130, "")
-    assert re.search(r"21 credits \(\$0\.0315\).*\[y/N\]", done.stderr)
+    assert re.search(r"48 credits \(\$0\.072\).*\[y/N\]", done.stderr)
     assert httpx.get(f"{simulator}/_sim/stats").json()["jobs_created"] == before
 
 

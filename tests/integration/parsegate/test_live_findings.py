@@ -57,9 +57,12 @@ def test_default_run_stays_within_the_stated_cost_and_cleans_up(run, provider):
         "same file": "free_marked",
         "failed job": "free",
         "spreadsheet": "as_estimated",
+        "Markdown picture": "as_text",
+        "long sheet": "cut",
     }
     assert differing(found) == []
     assert expected.items() <= found["observed"].items()
+    assert found["max_credits"] * 0.0015 < 0.10
     stats = provider.stats()
     assert 0 < stats["credits_billed"] == found["reported_credits"] <= found["max_credits"]
     assert (stats["files"], stats["jobs_deleted"]) == (0, stats["jobs_created"])
@@ -131,6 +134,76 @@ def test_an_unknown_price_says_to_leave_the_untested_routing_off(run, provider):
     found = report(run, "--wait", "3")
     assert (differing(found), found["observed"]["routed job"]) == (["price"], "skipped")
     assert any("PARSEGATE_ROUTING=provider" in check["mend"] for check in found["checks"])
+
+
+def text_observations(found):
+    """The answers about a picture and a long sheet, after checking that each has advice and that nothing failed."""
+    checks = [check for check in found["checks"] if check["name"] in {"Markdown picture", "long sheet"}]
+    assert differing(found) == []
+    assert all(check["mend"] for check in checks)
+    assert found["reported_credits"] <= found["max_credits"]
+    return [check["observed"] for check in checks]
+
+
+@pytest.mark.parametrize(
+    ("settings", "expected"),
+    [
+        ({}, ["as_text", "cut"]),
+        ({"faults": {"markdown-pictures-drawn": 1, "long-page-whole": 1}}, ["not_as_text", "whole"]),
+        ({"faults": {"markdown-refused": 1}}, ["refused", "cut"]),
+        ({"faults": {"long-page-refused": 1}}, ["as_text", "refused"]),
+        ({"faults": {"fast-no-markdown": 1}}, ["as_text", "cut"]),
+        ({"max_page_text_bytes": 150}, ["text_missing", "cut_without_warning"]),
+    ],
+    ids=str,
+)
+def test_each_answer_about_a_picture_and_a_long_sheet_is_an_observation(run, start, settings, expected):
+    assert text_observations(report(run, url=start(**settings).base_url)) == expected
+
+
+def is_text_upload(each):
+    is_upload = (each.method, each.path) == ("POST", FILES)
+    return is_upload and (b"live-check.md" in each.sent or b"live-check-long.xlsx" in each.sent)
+
+
+@pytest.mark.parametrize("status", [400, 413, 415, 422])
+def test_a_refused_upload_of_either_file_is_an_observation(run, provider, status):
+    def refuse(each):
+        if is_text_upload(each):
+            each.status, each.response_json = status, {"detail": "Not this file."}
+
+    with provider_proxy(provider.base_url, on_request=refuse, **without_links()) as url:
+        assert text_observations(report(run, url=url)) == ["refused", "refused"]
+
+
+def test_either_job_may_never_end(run, provider):
+    def stall(each):
+        if is_text_upload(each):
+            provider.faults(job_stuck=1)
+
+    with provider_proxy(provider.base_url, on_request=stall, **without_links()) as url:
+        assert text_observations(report(run, "--wait", "3", url=url)) == ["timeout", "timeout"]
+    assert provider.stats()["jobs"]["PENDING"] == 0
+
+
+def test_the_printed_report_has_the_advice_of_an_observation(run):
+    (line,) = (line for line in run("--yes").stdout.splitlines() if line.startswith("long sheet: ok"))
+    assert "--mode local" in line
+
+
+@pytest.mark.parametrize(("credits", "expected"), [(8, "cut"), (9, "skipped")])
+def test_the_long_sheet_is_sent_only_if_the_small_workbook_kept_to_its_share(run, provider, credits, expected):
+    def bill(each):
+        job = (each.response_json or {}).get("job", {})
+        if job.get("name") == "live-check.xlsx":
+            job["usage"] = {"credits": credits}
+
+    with provider_proxy(provider.base_url, on_response=bill) as url:
+        assert report(run, url=url)["observed"]["long sheet"] == expected
+
+
+def without_links():
+    return answering_with(lambda body: None)
 
 
 def routed_check(found):
@@ -291,7 +364,7 @@ def test_rate_limits_are_waited_out(run, provider):
     assert differing(report(run)) == []
     stats = provider.stats()
     assert stats["answers_429"] > 0
-    assert (stats["jobs_created"], stats["files"]) == (6, 0)
+    assert (stats["jobs_created"], stats["files"]) == (8, 0)
 
 
 def test_hourly_limit_is_kept(run, start):
