@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from typing import Final
 
@@ -17,11 +18,15 @@ MIN_CUT_BYTES: Final = 62_000
 """64 KB may mean 64,000 bytes, and the cut may fall at the end of an earlier row."""
 MAX_CUT_BYTES: Final = 67_000
 """64 KB may mean 65,536 bytes, and markup may follow the cut. A longer page was evidently not cut there."""
+MAX_PADDED_BYTES: Final = 10 * MAX_CUT_BYTES
+"""Longer Markdown is not searched for padding, because it may have many megabytes."""
+# For example the three spaces that follow the first in "| Ann    |".
+_PADDING: Final = re.compile(r"(?<=\S ) +(?=\|)")
 
 
 def may_be_cut(page: ParsedPage) -> bool:
     """True if the page's text or Markdown is about as long as the provider's limit."""
-    return _is_near_limit(page.text) or _is_near_limit(page.markdown)
+    return any(map(_is_near_limit, (page.text, page.markdown, _without_padding(page.markdown))))
 
 
 def with_long_page_warning(parsed: ParsedDocument, provenance: Provenance) -> ParsedDocument:
@@ -32,6 +37,11 @@ def with_long_page_warning(parsed: ParsedDocument, provenance: Provenance) -> Pa
     if not any(map(may_be_cut, paid)):
         return parsed
     return replace(parsed, warnings=(*parsed.warnings, LONG_PAGE_WARNING))
+
+
+def _without_padding(markdown: str) -> str:
+    """A table's cells may be padded to one width after the cut, which makes the page longer again."""
+    return markdown if len(markdown) > MAX_PADDED_BYTES else _PADDING.sub("", markdown)
 
 
 def _is_near_limit(text: str) -> bool:

@@ -1,5 +1,6 @@
 """A paid page that the provider may have cut gets a warning, which changes nothing else."""
 
+import openpyxl
 import pytest
 
 from actors.recovery.refetch import refetch_result
@@ -38,6 +39,17 @@ def test_a_cut_sheet_has_the_warning_and_is_not_truncated(world):
     job = parse_sheet(world, 100)
     assert not has_last_row(world, job)
     assert (job.state, job.warnings, job.truncated) == ("completed", [LONG_PAGE_WARNING], False)
+
+
+def test_a_table_that_is_padded_after_its_cut_has_the_warning(world):
+    workbook = openpyxl.Workbook()
+    workbook.active.append([f"Heading of column {number}" for number in range(10)])
+    for _ in range(1200):
+        workbook.active.append(["abc"] * 10)
+    workbook.active.append([LAST_ROW])
+    workbook.save(world.folder / "narrow.xlsx")
+    job = world.run_until(world.submit_file(world.folder / "narrow.xlsx"))
+    assert (has_last_row(world, job), job.warnings) == (False, [LONG_PAGE_WARNING])
 
 
 @pytest.mark.parametrize("kilobytes", [30, 200])
