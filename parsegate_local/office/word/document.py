@@ -32,6 +32,7 @@ from parsegate_local.office.word.headers import shown_margins
 from parsegate_local.office.word.headings import has_outline, mark_headings
 from parsegate_local.office.word.lists import check_clauses, join_lists
 from parsegate_local.office.word.notes import label_notes
+from parsegate_local.office.word.numbers import read_numbering
 from parsegate_local.office.word.omissions import may_have_omissions, note_omissions
 from parsegate_local.office.word.runs import RunFormatter, literal_text, symbol_text
 from parsegate_local.office.word.styles import Stylesheet
@@ -114,7 +115,7 @@ def _guess_headings(package: Package, main: str, styles: Stylesheet) -> None:
     root = package.read_optional(main)
     if root is None:  # anydoc may still repair it
         return
-    has_changed = mark_headings(root, styles)
+    has_changed = mark_headings(root, styles, read_numbering(package, main))
     if has_changed:
         package.write(main, root)
 

@@ -13,6 +13,8 @@ MAX_WORDS_BEFORE_COLON: Final = 6
 """A longer line that ends with a colon is a sentence that leads into a list."""
 MAX_LINES: Final = 2
 """A title may be broken once. A block of more lines is an address or a signature."""
+MIN_GAP_SPACES: Final = 5
+"""So many spaces divide columns, as a tab does. Fewer may be a slip, or divide the words of a spaced-out title."""
 
 _STOPS: Final = tuple(".!,;…。！，；।۔،")
 _COLONS: Final = (":", "：")
@@ -22,6 +24,10 @@ _BULLETS: Final = ("- ", "– ", "* ", "•", "·", "●", "▪", "☐", "☒")
 _LEADING_NUMBER: Final = re.compile(r"\d{1,2}(?:\.\d+)+\.?|(?:\d{1,2}|[IVX]+|[A-Z])[.)]|\d{1,2}(?=\t)")
 _NAMED_NUMBER: Final = re.compile(r"(?:[^\W\d]+[ \xa0]|§\s?)#?(?:\d{1,2}(?:\.\d+)*|[IVX]+|[A-Z])\s?(?:[.:：\t\n–-]|$)")
 """Such as "Article IV:" or "Week 3 -", in any language."""
+_BARE_NUMBER: Final = re.compile(
+    r"§\s*\d+[a-z]?\.?"  # "§ 12a"
+    r"|(?:[^\W\d]+\.?\s+)?(?:\d{1,2}(?:\.\d+)*|[IVX]+|[A-Z])[.:)]?"  # "ARTICLE I", "Art. 5" or "IV."
+)
 _CAPTION: Final = re.compile(
     r"(?:fig(?:ure|ura|uur)?|tab(?:le|leau|elle|ella|ela|el|la)?|chart|diagram|abb(?:ildung)?|rys(?:unek)?"
     r"|рис(?:унок)?|таблица|[图圖図表])\.?\s*(?-i:[A-Z]?[.-]?\d|[IVX]+\b)",
@@ -39,12 +45,15 @@ _POSTCODE: Final = re.compile(r"(?:^|, |\n)\d{5} \w|, [A-Z]{2} +\d{5}\b|\b[A-Z]{
 """Before the town, as in much of Europe, after an American state, or in the British form."""
 _BLANK: Final = re.compile(r"___|\.{4}|……")
 _VALUE: Final = re.compile(r"[:：\t]\s*\S")
+_GAP: Final = re.compile(rf"(?<=\S)[ \xa0\u3000]{{{MIN_GAP_SPACES},}}(?=\S)")
+"""The spaces in "Landlord        Tenant"."""
 
 
 def has_heading_words(text: str) -> bool:
     """Whether a short text could be a heading, whatever it looks like."""
     if sum(map(str.isalpha, text)) < MIN_LETTERS:
         return False
+    text = _gaps_as_tabs(text)
     other_kinds = (_is_sentence, _is_list_item, _is_caption, _is_greeting, _is_address, _has_blank, _has_value)
     return not any(is_kind(text) for is_kind in other_kinds)
 
@@ -53,6 +62,17 @@ def section_number(text: str) -> str:
     """Return the typed number that a text begins with, such as "2.1" or "Article IV:", or an empty string."""
     number = _LEADING_NUMBER.match(text) or _NAMED_NUMBER.match(text)
     return number[0] if number else ""
+
+
+def is_bare_number(text: str) -> bool:
+    """Whether a text is only a section's number, such as "§ 1" or "ARTICLE I"."""
+    return _BARE_NUMBER.fullmatch(text) is not None
+
+
+def _gaps_as_tabs(text: str) -> str:
+    """Put a tab for each wide gap, except in a title whose characters are all set apart, as "目      录" is."""
+    is_spaced_out = all(len(word) == 1 for word in text.split())
+    return text if is_spaced_out else _GAP.sub("\t", text)
 
 
 def _is_sentence(text: str) -> bool:

@@ -11,7 +11,8 @@ from typing import Final
 from xml.etree.ElementTree import Element
 
 from parsegate_local.office.package import child, descendants, local_name, sibling
-from parsegate_local.office.word.heading_words import has_heading_words, section_number
+from parsegate_local.office.word.heading_words import has_heading_words, is_bare_number, section_number
+from parsegate_local.office.word.numbers import ClauseNumbers, style_chain
 from parsegate_local.office.word.paragraphs import Paragraph, paragraphs_in, read_paragraph
 from parsegate_local.office.word.styles import Stylesheet, is_on, used_styles, value_of
 
@@ -39,18 +40,21 @@ def has_outline(part: bytes, styles: Stylesheet) -> bool:
     return any(_is_heading_style(style_id, styles) for style_id in used_styles(part))
 
 
-def mark_headings(root: Element, styles: Stylesheet) -> bool:
+def mark_headings(root: Element, styles: Stylesheet, numbering: Element) -> bool:
     """Give an outline level to each paragraph that looks like a heading. Return whether there was any."""
     blocks = _read_blocks(root, styles)
     paragraphs = [block for block in blocks if isinstance(block, Paragraph)]
     if not paragraphs:
         return False
     body_pt = _body_size_pt(blocks, styles)
+    numbers = ClauseNumbers(numbering, styles.by_id)
 
     headings = []
     # The last block is left out, because it heads nothing.
     for before, block, after in zip([None, *blocks], blocks, blocks[1:], strict=False):
         if not isinstance(block, Paragraph) or not _stands_out(block, after, body_pt):
+            continue
+        if block.is_in_list and not _is_numbered_title(block, body_pt, styles, numbers):
             continue
         if _has_other_role(block, styles) or _is_subtitle(block, before, body_pt):
             continue
@@ -112,9 +116,16 @@ def _is_large(paragraph: Paragraph, body_pt: float) -> bool:
     return paragraph.size_pt >= MIN_SIZE_RATIO * body_pt
 
 
+def _is_numbered_title(item: Paragraph, body_pt: float, styles: Stylesheet, numbers: ClauseNumbers) -> bool:
+    """Whether an item of a list is bold, larger than the body, and has a number. anydoc keeps that in a heading."""
+    if not item.is_bold or item.size_pt <= body_pt:
+        return False
+    return numbers.is_numbered([item.element, *style_chain(styles.by_id, item.style_id)])
+
+
 def _has_other_role(paragraph: Paragraph, styles: Stylesheet) -> bool:
-    """Whether the file marks it as something else, such as an item of a list, a quotation or struck-out text."""
-    if paragraph.is_in_list or descendants(paragraph.element, "oMathPara"):
+    """Whether the file marks it as something else, such as a formula, a quotation or struck-out text."""
+    if descendants(paragraph.element, "oMathPara"):
         return True
     font = styles.properties(paragraph.style_id, "rPr")
     if is_on(font, "strike") or is_on(font, "dstrike"):  # anydoc drops the formatting of a heading's style
@@ -124,7 +135,10 @@ def _has_other_role(paragraph: Paragraph, styles: Stylesheet) -> bool:
 
 def _is_subtitle(paragraph: Paragraph, before: Paragraph | Element | None, body_pt: float) -> bool:
     """Whether it is centred under a title that is no smaller, as an author or a date is. It has no section number."""
-    if not paragraph.is_centred or not isinstance(before, Paragraph) or section_number(paragraph.text):
+    if not paragraph.is_centred or not isinstance(before, Paragraph):
+        return False
+    has_own_number = paragraph.is_in_list or bool(section_number(paragraph.text))
+    if has_own_number or is_bare_number(before.text):
         return False
     is_under_title = before.is_bold or _is_large(before, body_pt)
     return is_under_title and paragraph.size_pt <= before.size_pt

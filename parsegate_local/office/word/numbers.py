@@ -34,8 +34,7 @@ class ClauseNumbers:
         definition = None if entry is None else self._definition(entry)
         if entry is None or definition is None:
             return ""
-        levels = {int(attribute(level, "ilvl")): level for level in descendants(definition, "lvl")}
-        levels |= {int(attribute(level, "ilvl")): level for level in descendants(entry, "lvl")}
+        levels = _levels(definition, entry)
         depth = _depth(holders, levels)
         counts = self._count(entry, definition, levels, depth)
         level = levels.get(depth)
@@ -52,6 +51,20 @@ class ClauseNumbers:
             return write_number(name, counts.get(index, 0))
 
         return _PLACEHOLDER.sub(write, _value(level, "lvlText"))
+
+    def is_numbered(self, holders: list[Element]) -> bool:
+        """Whether a paragraph, given with its styles, shows a number and not a bullet. This does not count it."""
+        entry = self._lists.get(list_setting(holders, "numId"))
+        definition = None if entry is None else self._definition(entry)
+        if entry is None or definition is None:
+            return False
+        try:
+            levels = _levels(definition, entry)
+            level = levels.get(_depth(holders, levels))
+        except ValueError:  # anydoc tolerates a level that is no number
+            return False
+        has_numerals = _format(level) not in {"bullet", "none"}
+        return has_numerals and _PLACEHOLDER.search(_value(level, "lvlText")) is not None
 
     def _definition(self, entry: Element) -> Element | None:
         """Return a list's levels. A definition may only name a style, whose own list has them."""
@@ -81,6 +94,12 @@ class ClauseNumbers:
         return counts
 
 
+def _levels(definition: Element, entry: Element) -> dict[int, Element]:
+    """Return a list's levels by their depth. Its own replace those of its definition."""
+    levels = [*descendants(definition, "lvl"), *descendants(entry, "lvl")]
+    return {int(attribute(level, "ilvl")): level for level in levels}
+
+
 def _depth(holders: list[Element], levels: dict[int, Element]) -> int:
     if stated := list_setting(holders, "ilvl"):
         return int(stated)
@@ -92,6 +111,12 @@ def _format(level: Element | None) -> str:
     """Return a level's kind of numerals. A custom one comes first, and its stand-in for older programs second."""
     formats = [] if level is None else descendants(level, "numFmt")
     return attribute(formats[0], "val") if formats else "decimal"
+
+
+def read_numbering(package: Package, main: str) -> Element:
+    """Return the definitions of a document's lists. They are empty if it has none that can be read."""
+    numbering = next(map(package.read_optional, package.related(main, "numbering")), None)
+    return Element("numbering") if numbering is None else numbering
 
 
 def read_styles(package: Package, main: str) -> dict[str, Element]:

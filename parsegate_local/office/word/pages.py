@@ -17,6 +17,7 @@ from parsegate_local.office.package import Package, attribute, child, descendant
 from parsegate_local.office.word.document import convert_simplified, simplify_word
 from parsegate_local.office.word.fields import fields_in
 from parsegate_local.office.word.headings import has_outline, mark_headings
+from parsegate_local.office.word.numbers import read_numbering
 from parsegate_local.office.word.styles import Stylesheet
 
 _FALSE: Final = frozenset({"0", "false", "off"})
@@ -33,7 +34,7 @@ def read_word_pages(package: Package, main: str) -> list[ParsedPage]:
     simplify_word(package, main, styles)
     root = package.read(main)
     if not has_outline(package.parts[main], styles):
-        mark_headings(root, styles)
+        mark_headings(root, styles, read_numbering(package, main))
     breaks = _BreakMarker(_styles_that_start_a_page(package, main), descendants(root, "sectPr"))
     breaks.mark(root)
     package.write(main, root)

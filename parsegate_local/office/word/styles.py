@@ -18,6 +18,7 @@ class Stylesheet:
     """The styles of one document.
 
     Attributes:
+        by_id: the element of each style.
         default_font: the run properties that apply unless a style or a run sets others.
         default_id: the style of a paragraph that names none.
     """
@@ -25,14 +26,14 @@ class Stylesheet:
     def __init__(self, package: Package, main: str) -> None:
         root = next(map(package.read_optional, package.related(main, "styles")), None)
         styles = [] if root is None else descendants(root, "style")
-        self._styles = {attribute(style, "styleId"): style for style in styles}
+        self.by_id = {attribute(style, "styleId"): style for style in styles}
         self._resolved: dict[tuple[str, str], Properties] = {}
         self._names: dict[str, list[str]] = {}
         self.default_font = properties_in(child(root, "docDefaults", "rPrDefault", "rPr"))
         self.default_id = attribute(next(filter(_is_default_paragraph_style, styles), None), "styleId")
 
     def __contains__(self, style_id: str) -> bool:
-        return style_id in self._styles
+        return style_id in self.by_id
 
     def properties(self, style_id: str, kind: str) -> Properties:
         """Return a style's run or paragraph properties, with those of the styles that it is based on."""
@@ -54,8 +55,8 @@ class Stylesheet:
 
     def _chain(self, style_id: str) -> list[Element]:
         chain: dict[str, Element] = {}
-        while style_id in self._styles and style_id not in chain:
-            chain[style_id] = self._styles[style_id]
+        while style_id in self.by_id and style_id not in chain:
+            chain[style_id] = self.by_id[style_id]
             style_id = attribute(child(chain[style_id], "basedOn"), "val")
         return list(chain.values())
 

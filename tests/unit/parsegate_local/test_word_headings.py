@@ -189,3 +189,98 @@ def test_routing_keeps_each_heading_on_its_page():
     assert classified.file_reason == PageReason.PLAIN_TEXT
     assert [page.markdown for page in classified.pages] == [f"# Fees\n\n{SENTENCES}", f"# Hours\n\n{SENTENCES}"]
     assert [page.text for page in classified.pages] == [f"Fees\n{SENTENCES}", f"Hours\n{SENTENCES}"]
+
+
+LARGE_BOLD = BOLD + size(14)
+
+
+def item(text, font="", depth=0, properties=""):
+    return line(text, font, f'<w:numPr><w:ilvl w:val="{depth}"/><w:numId w:val="90"/></w:numPr>{properties}')
+
+
+def with_list(*blocks, numerals="decimal", pattern="%1."):
+    document = word_document(*blocks)
+    levels = (
+        f'<w:lvl w:ilvl="{depth}"><w:start w:val="1"/><w:numFmt w:val="{name}"/><w:lvlText w:val="{text}"/></w:lvl>'
+        for depth, (name, text) in enumerate([(numerals, pattern), ("decimal", "%1.%2")])
+    )
+    append(
+        document.part.numbering_part.element,
+        f'<w:abstractNum w:abstractNumId="90">{"".join(levels)}</w:abstractNum>',
+        '<w:num w:numId="90"><w:abstractNumId w:val="90"/></w:num>',
+    )
+    return saved(document)
+
+
+def test_a_numbered_heading_and_the_lists_around_it_keep_their_numbers():
+    clauses = (item("Ann lets.", depth=1), item("Tom rents.", depth=1))
+    content = with_list(item("Parties", LARGE_BOLD), *clauses, item("Rent", LARGE_BOLD), *clauses, item("Sign here."))
+    parsed = parse(content, "a.docx")
+    assert headings_in(content) == ["# 1. Parties", "# 2. Rent"]
+    assert (
+        parsed.text
+        == "1. Parties\n1.1 Ann lets.\n1.2 Tom rents.\n2. Rent\n2.1 Ann lets.\n2.2 Tom rents.\n3. Sign here."
+    )
+    assert not parsed.warnings
+
+    classified = classify_file(io.BytesIO(content), "a.docx")
+    assert classified.file_reason == PageReason.PLAIN_TEXT
+    assert [page.markdown for page in classified.pages] == [parsed.markdown]
+
+
+@pytest.mark.parametrize(
+    ("numerals", "pattern", "number"), [("upperRoman", "Article %1", "Article I"), ("chineseCounting", "%1、", "一、")]
+)
+def test_a_numbered_heading_keeps_its_numerals(numerals, pattern, number):
+    content = with_list(item("Rent", BOLD + size(12)), PROSE, numerals=numerals, pattern=pattern)
+    assert headings_in(content) == [f"# {number} Rent"]
+
+
+def test_a_heading_may_have_its_number_from_its_style():
+    assert headings(line("Rent", LARGE_BOLD, style("ListNumber")), PROSE) == ["# 1. Rent"]
+
+
+def test_a_numbered_heading_under_a_title_is_no_subtitle():
+    content = with_list(line("Lease", size(20), CENTRED), item("Rent", LARGE_BOLD, properties=CENTRED), PROSE)
+    assert headings_in(content) == ["# Lease", "## 1. Rent"]
+
+
+@pytest.mark.parametrize(
+    "block",
+    [
+        item("Rent", BOLD),
+        item("Rent", size(14)),
+        item("The rent must be paid at once.", LARGE_BOLD),
+        item("Rent", LARGE_BOLD, depth="deep"),
+    ],
+    ids=["size of the body", "not bold", "sentence", "level that is no number"],
+)
+def test_other_numbered_paragraphs_stay_items(block):
+    assert headings_in(with_list(block, PROSE)) == []
+
+
+@pytest.mark.parametrize("bullet", ["•", "☑"])
+def test_a_large_bold_item_with_a_bullet_stays_an_item(bullet):
+    assert headings_in(with_list(item("Rent", LARGE_BOLD), PROSE, numerals="bullet", pattern=bullet)) == []
+
+
+@pytest.mark.parametrize("number", ["§ 1", "§12a", "ARTICLE I", "Art. 5", "IV.", "Статья 3."])
+def test_a_centred_title_under_its_bare_number_is_a_heading(number):
+    assert headings(PROSE, line(number, BOLD, CENTRED), line("Deposit", BOLD, CENTRED), PROSE) == ["# Deposit"]
+
+
+@pytest.mark.parametrize("title", ["Article I: Members", "Report 2026"])
+def test_a_centred_line_under_more_than_a_number_is_a_subtitle(title):
+    assert headings(line(title, size(14), CENTRED), line("Ann Lee", BOLD, CENTRED), PROSE) == [f"# {title}"]
+
+
+@pytest.mark.parametrize("gap", [" " * 5, " " * 40, "\xa0 " * 4])
+def test_a_row_with_columns_of_spaces_is_no_heading(gap):
+    assert not is_heading(line(f"Landlord{gap}Tenant"))
+
+
+@pytest.mark.parametrize(
+    "text", ["Locker  fees", "        Fees        ", "2        Fees", "Article IV        Fees", "目        录"]
+)
+def test_spaces_that_make_no_columns_leave_a_heading(text):
+    assert is_heading(line(text))
