@@ -18,25 +18,41 @@ _SENDER_AND_TIME: Final = (
     rb"(?=.*(?:\d{4}|:\d\d:\d\d))"  # a year or seconds, which a timetable lacks
     rb"\w{3} \w{3} ++\d{1,2} ++(?:\d{4} )?\d{1,2}:\d\d.*"  # a date and a time of day
 )
+"""Matches "ann@example.org Mon Mar  2 08:00:00 2026"."""
 _ADDRESS_AND_DAY: Final = rb"(?:-|[^\s@]++@\S++) ++(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? .*"
-"""No sentence starts like this, so the rest of the date may have any form."""
+"""Matches "ann@example.org Mon, 2 March". No sentence starts like this, so the rest of the date may have any form."""
 _NO_SENDER: Final = rb"-? *+\r?"
+"""Matches the dash of "From -", or nothing."""
 _FIRST_HEADER: Final = rb">From |[!-9;-~]++:"
+"""Matches the start of "Subject: Fees" or of ">From ann@example.org"."""
 _USUAL_SEPARATOR: Final = re.compile(
     rb"From (?:%s|%s|%s)\n(?=%s)" % (_SENDER_AND_TIME, _ADDRESS_AND_DAY, _NO_SENDER, _FIRST_HEADER)
 )
+"""Matches "From ann@example.org Mon Mar  2 08:00:00 2026", if a header follows."""
 _ESCAPED_SEPARATORS: Final = rb"(?:>From .*+\n)+(?=[!-9;-~]++:)"
-"""A message that was copied from another mailbox may still have that one's separator before its headers."""
+"""Matches ">From - Mon Mar  2 08:00:00 2026", if a header follows.
+
+A message that was copied from another mailbox may still have that one's separator before its headers.
+"""
 _FROM: Final = re.compile(rb"^From ", re.M)
+"""Matches the start of "From Monday on, the fee rises"."""
 _FROM_LINE: Final = re.compile(
     rb"(?P<text>From .*+)\n?(?:%s)?(?=(?P<headers>(?:[!-9;-~]++:.*+\n(?:[ \t].*+\n)*+)*+))" % _ESCAPED_SEPARATORS
 )
+"""Matches all of "From Ann Lee", and captures any headers below it."""
 _TIME: Final = re.compile(rb"\d:\d\d")
+"""Matches "8:00" in "From Ann Lee 2 March 8:00"."""
 _TRANSPORT_HEADER: Final = re.compile(rb"^(?:message-id|received|return-path|mime-version|content-type):", re.I | re.M)
-"""A memo or a quoted message has none of these."""
+"""Matches the start of "Message-ID: <1@example.org>". A memo or a quoted message has none of these."""
 _SENTENCE_ENDS: Final = (b".", b",", b":", b"!", b"?")
 _SENDER: Final = re.compile(rb'From (?:"|\S*@|(?:-|MAILER-DAEMON)(?!\S))')
+"""Matches the start of "From ann@example.org", 'From "Ann Lee"', "From -" or "From MAILER-DAEMON"."""
 _HEADER_BLOCK: Final = re.compile(rb"(?:(?:%s|[ \t]).*+\n)*+" % _FIRST_HEADER)
+"""Matches any number of lines such as "Subject: Fees", and the indented lines that continue them."""
+_WORD: Final = re.compile(rb"[A-Za-z][\w.-]*")
+"""Matches "From", "ann" and "example.org" in "From ann@example.org"."""
+_NUMBER: Final = re.compile(rb"\d+")
+"""Matches "2026" in "From Ann 2026"."""
 _TAIL_BYTES: Final = 4096
 """Enough of a message's end for the delimiter after its last part, and for the blank lines after that."""
 
@@ -155,4 +171,4 @@ def _starts_message(line: _Line, last_separator: _Line | None) -> bool:
 
 def _shape(text: bytes) -> bytes:
     """Reduce a line to its kinds of word. One program writes every separator of a mailbox in the same shape."""
-    return re.sub(rb"\d+", b"0", re.sub(rb"[A-Za-z][\w.-]*", b"a", text))
+    return _NUMBER.sub(b"0", _WORD.sub(b"a", text))
