@@ -33,6 +33,8 @@ _DELIVERY_HEADERS: Final = ("To", "Cc", "Bcc", "Received", "Return-Path", "Deliv
 """A saved page has none of these. It may have a Message-ID, as Confluence's exports do."""
 _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime"})
 _ENCODED_WORDS: Final = re.compile(r"=\?[^?\s]+\?[bq]\?[^?]*\?=(?:\s*=\?[^?\s]+\?[bq]\?[^?]*\?=)*", re.I)
+_FLOWED_LINE: Final = re.compile(r"^(?!>|-- $)(?P<text>.*) \n(?=[^>\n])", re.M)
+"""A line such as "The fee rises ", unless it or the next is quoted. One that starts a signature does not continue."""
 _MARKDOWN_SYNTAX: Final = re.compile(r"[\\*`\[]|<(?![^<>\s]+@[^<>\s]+>)")
 
 
@@ -222,7 +224,7 @@ def _body(part: Message) -> ParsedPage:
     text = clean(text)
     if str(part.get_param("format")).lower() == "flowed":  # RFC 3676: a line that ends in a space continues
         space = "" if str(part.get_param("delsp")).lower() == "yes" else " "
-        text = re.sub(r"(?<!^--) \n(?=[^>\n])", space, text, flags=re.M)
+        text = _FLOWED_LINE.sub(rf"\g<text>{space}", text)
     return text_page(1, text)
 
 

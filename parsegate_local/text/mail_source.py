@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import codecs
-import re
 from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import BinaryIO, Final
 
 from parsegate_local.file_types.file_kind import HEAD_BYTES, detect_bomless_utf16, marked_encoding
+from parsegate_local.text.mail_blank_lines import clear_blank_lines
 
 BLOCK_BYTES: Final = 1024 * 1024
 """Far more than a message's headers, so they never span more than two blocks."""
-
-_BLANK_LINE: Final = re.compile(rb"^[ \t]++(?=\r?\n)", re.M)
-"""With spaces, it would continue the last header instead of ending the headers."""
 
 
 def read_blocks(content: BinaryIO) -> Iterator[bytes]:
@@ -23,9 +20,9 @@ def read_blocks(content: BinaryIO) -> Iterator[bytes]:
     chunks = _chunks(content)
     if not has_line_feeds:  # the line ends of the classic Mac OS
         chunks = (chunk.replace(b"\r", b"\n") for chunk in chunks)
-    blocks = (_BLANK_LINE.sub(b"", block) for block in _whole_lines(chunks))
-    yield next(blocks).removeprefix(codecs.BOM_UTF8).lstrip()
-    yield from blocks
+    blocks = _whole_lines(chunks)
+    first_block = next(blocks).removeprefix(codecs.BOM_UTF8).lstrip()
+    yield from clear_blank_lines(first_block, blocks)
 
 
 def _chunks(content: BinaryIO) -> Iterator[bytes]:

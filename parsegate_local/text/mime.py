@@ -28,6 +28,15 @@ _BASE64_PIECE: Final = re.compile(rb"[A-Za-z0-9+/]++={0,2}")
 _WORDS: Final = re.compile(rb"(?:[A-Z]?[a-z]++)+\d*")
 _SIGN_OF_BASE64: Final = re.compile(rb"^[A-Za-z0-9+/]{20}|^[^?\n]*[A-Za-z0-9+/]==?\r?$", re.M)
 """A line that starts with no ordinary word, or ends with padding and is no link. A list's footer has neither."""
+_FOOTER_LINE: Final = re.compile(
+    rb"^[ \t]*+(?:[^A-Za-z0-9+/=\s]|={3}"  # "-----" or "====="
+    rb"|[A-Za-z0-9]{1,19}+(?:[:.,@'-]|[^\0-\x7f])"  # "https://example.org", or a word with an accent
+    rb"|[A-Za-z0-9]{1,19}+ ++(?:[A-Z]?[a-z]++|[A-Z]++)\b)",  # "Sent through the list", but not "ZSBy aXNl"
+    re.M,
+)
+"""The start of a line of text. Base64 with a stray character, such as "ZmVl!ZQ==", is none."""
+_EMPTY_LINE: Final = re.compile(rb"\n[ \t\r]*+\n")
+"""The two line ends between "SGVsbG8h" and a "John" that stands apart from it."""
 
 
 class _Part(Message):
@@ -71,7 +80,7 @@ def decode_payload(part: Message) -> bytes:
     if encoding == "quoted-printable":
         return quopri.decodestring(_PADDED_SOFT_BREAK.sub(b"=", _payload_as(part, "8bit")))
     if encoding == "base64":
-        return _decode_base64(part)
+        return _decode_base64(_without_footer(_payload_as(part, "8bit")))
     return _payload_as(part, encoding)
 
 
@@ -88,22 +97,55 @@ def _only_claims_encoding(attached_mail: Message) -> bool:
     return _UNQUOTED_PARAMETER.search(raw) is not None
 
 
-def _decode_base64(part: Message) -> bytes:
+def _without_footer(raw: bytes) -> bytes:
+    """Remove the text after Base64 that has no padding to mark its end. The library would decode its letters too."""
+    footer = _FOOTER_LINE.search(raw)
+    end = footer.start() if footer else len(raw)
+    encoded = raw[:end].strip()
+    if b"=" in encoded:
+        return raw
+    is_plain_text = not encoded or _is_words(encoded)
+    if is_plain_text:
+        return raw
+    if _SIGN_OF_BASE64.search(raw, end):
+        _note_damaged_base64()
+        return raw
+    first_lines, *later_lines = _EMPTY_LINE.split(encoded, maxsplit=1)
+    if later_lines and _is_words(later_lines[0]):  # such as a name, but it may also be Base64
+        _note_damaged_base64()
+        return first_lines
+    return encoded
+
+
+def _is_words(lines: bytes) -> bool:
+    return _WORDS.fullmatch(b"".join(lines.split())) is not None
+
+
+def _decode_base64(raw: bytes) -> bytes:
     """Decode Base64 that may have been encoded in pieces. The library stops at the padding of the first."""
-    first_piece, _, rest = _payload_as(part, "8bit").partition(b"=")
+    first_piece, _, rest = raw.partition(b"=")
     other_line = _OTHER_LINE.search(rest)
     end = other_line.start() if other_line else len(rest)
     if _SIGN_OF_BASE64.search(rest, end):
         _note_damaged_base64()
     later_pieces = _BASE64_PIECE.findall(b"".join(rest[:end].split()))
     if not later_pieces:
-        return _payload_as(part, "base64")
+        return _decode_first_piece(raw)
     may_be_footer = _WORDS.fullmatch(b"".join(later_pieces)) is not None
     if not may_be_footer:
         with suppress(binascii.Error):
             return b"".join(map(binascii.a2b_base64, [first_piece + b"==", *later_pieces]))
     _note_damaged_base64()
-    return _payload_as(part, "base64")
+    return _decode_first_piece(raw)
+
+
+def _decode_first_piece(raw: bytes) -> bytes:
+    """Decode up to the first padding, and skip other characters. What cannot be decoded stays, with a warning."""
+    try:
+        return binascii.a2b_base64(raw + b"==")
+    except binascii.Error:
+        _note_damaged_base64()
+        return raw
 
 
 def _note_damaged_base64() -> None:

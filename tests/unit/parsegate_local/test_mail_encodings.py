@@ -88,3 +88,54 @@ def test_a_footer_after_base64_is_not_decoded(footer):
     parsed = mail(b"SGVsbG8=\n\n" + footer, transfer="base64")
     assert parsed.text.endswith("Hello")
     assert not parsed.warnings
+
+
+FOOTERS = [
+    b"_______________\nRowers mailing list\nhttps://example.org/?list=4\n",
+    b"-- \nSent through the list\n",
+    b"Sent through the list\n",
+    b"=====\nRowers mailing list\n",
+    "Grüße vom Verein\n".encode(),
+]
+
+
+@pytest.mark.parametrize("between", [b"\n", b"\r\n\r\n"])
+@pytest.mark.parametrize("footer", FOOTERS)
+@pytest.mark.parametrize("amount", ["1", "14", "140"])
+def test_base64_without_padding_is_decoded_without_its_footer(amount, footer, between):
+    text = "The locker fee rises in March. " * 3 + f"It is then {amount} euros."
+    parsed = mail(encodebytes(text.encode()).rstrip(b"=\n") + between + footer, transfer="base64")
+    assert parsed.text.endswith(f"\n\n{text}")
+    assert not parsed.warnings
+
+
+@pytest.mark.parametrize(
+    "body", [b"SGVsbG8h\n\nJohn\n", b"SGVsbG8hI\n", b"SGVsbG8h\n--\nVGhlIGxvY2tlciBmZWUgcmlzZXMg\n"]
+)
+def test_base64_without_padding_whose_end_is_uncertain_gets_a_warning(body):
+    assert mail(body, transfer="base64").warnings
+
+
+@pytest.mark.parametrize(
+    "body",
+    [b"VGhlIGZl\n\nZSByaXNl\n\ncyBub3cu\n", b"VGhlIGZl\nZSByaXNl!\n cyBub3cu\n", b"VGhlIGZl\nZSBy aXNl cyBub3cu\n"],
+)
+def test_stray_characters_in_base64_start_no_footer(body):
+    parsed = mail(body, transfer="base64")
+    assert parsed.text.endswith("The fee rises now.")
+    assert not parsed.warnings
+
+
+def flowed(body):
+    return mail(body.encode(), "utf-8; format=flowed").text.partition("\n\n")[2]
+
+
+@pytest.mark.parametrize(
+    "body", ["> Is it 14 euros? \nNo, 12.", ">> Is it 14? \n> No. \nYes.", "Ann wrote \n> Is it 14?", "-- \nAnn"]
+)
+def test_flowed_lines_of_different_quote_depth_and_signatures_do_not_join(body):
+    assert flowed(body) == body
+
+
+def test_the_flowed_lines_of_a_reply_join_each_other():
+    assert flowed("> Is it 14? \nNo, it \nis still \n12.") == "> Is it 14? \nNo, it is still 12."
