@@ -1,8 +1,10 @@
 """The rule that encoded text is parsed locally and is not uploaded.
 
 Encoded text is mail, MHTML, PostScript or mostly Base64, under a name that the provider does not read. The provider
-would get it as ``.txt``, and bill its raw source. Counting finds it, in `parsegate_local.file_types.encoded_text`, and
-gives it the kind `ENCODED_TEXT`. A count keeps that kind only if the rule applies, so later steps go by the kind.
+would get it as ``.txt``, and bill its raw source. MHTML under the name of a Word or Excel file is encoded text too.
+
+Counting finds it, in `parsegate_local.file_types.encoded_text`, and gives it the kind `ENCODED_TEXT`. A count keeps
+that kind only if the rule applies, so later steps go by the kind.
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ from typing import BinaryIO, Final
 
 from domain.job.document_extensions import has_document_extension
 from parsegate_local.file_types.file_kind import HEAD_BYTES, file_kind, file_size, file_suffix, may_be_text
-from parsegate_local.file_types.text_kind import is_mail_source, is_postscript
+from parsegate_local.file_types.text_kind import WORD_AND_EXCEL_SUFFIXES, is_mail_source, is_postscript
 
 SAMPLE_BLOCKS: Final = 128
 BLOCK_BYTES: Final = 16 * 1024
@@ -35,7 +35,10 @@ _SIGNS_OF_BASE64: Final = (re.compile(rb"[G-Z]"), re.compile(rb"[g-z]"), re.comp
 
 
 def detect_encoded_text(content: BinaryIO, filename: str) -> bool:
-    """Whether a file is mail, MHTML, PostScript or over half Base64, under a name that the provider does not read."""
+    """Whether a file is mail, MHTML, PostScript or over half Base64, under a name that the provider does not read.
+
+    Mail and MHTML also count under the name of a Word or Excel file. Of a real one, only the first bytes are read.
+    """
     if not may_name_encoded_text(filename):
         return False
     content.seek(0)
@@ -57,7 +60,8 @@ def detect_encoded_text(content: BinaryIO, filename: str) -> bool:
 
 def may_name_encoded_text(filename: str) -> bool:
     """False if a file with this name is uploaded whatever its content is."""
-    return file_suffix(filename) in _MAIL_DOCUMENT_SUFFIXES or not has_document_extension(filename)
+    may_name_mail = file_suffix(filename) in _MAIL_DOCUMENT_SUFFIXES | WORD_AND_EXCEL_SUFFIXES
+    return may_name_mail or not has_document_extension(filename)
 
 
 def _is_mostly_base64(content: BinaryIO) -> bool:

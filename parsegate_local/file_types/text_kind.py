@@ -19,6 +19,10 @@ TextKind = FileKind | Literal["mail", "xml_workbook"]
 
 TEXT_HEAD_BYTES: Final = 64 * 1024
 """The routing headers of an e-mail can be this long."""
+WORD_AND_EXCEL_SUFFIXES: Final = frozenset(
+    {".doc", ".docm", ".docx", ".dot", ".dotm", ".dotx", ".xls", ".xlsb", ".xlsm", ".xlsx", ".xlt", ".xltx", ".xlw"}
+)
+"""Both programs open MHTML, so exports such as Confluence's have it under these names."""
 _MAIL_SUFFIXES: Final = frozenset({".eml", ".mht", ".mhtml", ".mbox", ".msg"})
 _MARKDOWN_DIALECTS: Final = frozenset({".mdx", ".qmd", ".rmd"})
 """`file_kind` takes these for text, so they are uploaded as ``.txt``. Another name would pay again for a result."""
@@ -32,6 +36,8 @@ _OFFICE_SUFFIXES: Final = _SHEET_SUFFIXES | {".doc", ".docx", ".rtf", ".odt", ".
 _HEADER_BLOCK: Final = re.compile(r"(?:From .*\n(?:>From .*\n)*)?(?:[!-9;-~]+:.*\n(?:[ \t].*\n)*+)++")
 _TRANSPORT_HEADER: Final = re.compile(r"^(?:mime-version: *1|received: *(?:from|by) |message-id:\s*<)", re.I | re.M)
 """A memo that starts with "From:" and "To:" has none of these."""
+# Content-Type: multipart/related; boundary="b"
+_MHTML_HEADER: Final = re.compile(r"^content-type:\s*multipart/related", re.I | re.M)
 _GIT_PATCH: Final = re.compile(r"From [0-9a-f]{40,64} Mon Sep 17 00:00:00 2001\n")
 """Git writes a patch as a mailbox with this fixed date."""
 _XML_WORKBOOK: Final = re.compile(r"<(?:\w+:)?Workbook\s[^<>]*urn:schemas-microsoft-com:office:spreadsheet")
@@ -98,6 +104,8 @@ def _starts_as_mail(head: str, suffix: str) -> bool:
     headers = _HEADER_BLOCK.match(head)
     if headers is None:
         return False
+    if suffix in WORD_AND_EXCEL_SUFFIXES and _MHTML_HEADER.search(headers[0]):
+        return True
     return suffix in _MAIL_SUFFIXES or _TRANSPORT_HEADER.search(headers[0]) is not None
 
 

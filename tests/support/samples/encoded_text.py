@@ -40,6 +40,21 @@ def saved_page():
     return bytes(message)
 
 
+def wiki_export(words=WORDS):
+    """What Confluence's "Export to Word" writes under the name ``.doc``."""
+    return (
+        "Date: Mon, 5 Jan 2026 10:00:00 +0000 (UTC)\n"
+        "Message-ID: <1.2.3@wiki.example.org>\n"
+        "Subject: Exported From Confluence\n"
+        "MIME-Version: 1.0\n"
+        'Content-Type: multipart/related;\n\tboundary="part"\n\n'
+        "--part\nContent-Type: text/html; charset=UTF-8\nContent-Location: file:///C:/exported.html\n\n"
+        f'<html><body><p>{words}</p><img src="boiler"></body></html>\n'
+        "--part\nContent-Type: application/octet-stream\nContent-Transfer-Encoding: base64\n"
+        f"Content-Location: file:///C:/boiler\n\n{BASE64.decode()}--part--\n"
+    ).encode()
+
+
 def notebook(picture=None):
     picture = base64.b64encode(PICTURE).decode() if picture is None else picture
     return json.dumps({"cells": [{"source": WORDS, "outputs": [{"data": {"image/png": picture}}]}]}, indent=1).encode()

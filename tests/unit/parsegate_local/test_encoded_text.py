@@ -9,9 +9,22 @@ import pytest
 
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.estimates.upper_bounds import estimate_unreadable
+from parsegate_local.file_types.encoded_text import detect_encoded_text
+from parsegate_local.file_types.file_kind import HEAD_BYTES
 from parsegate_local.parser import parse_locally
 from tests.support.money import pdf
-from tests.support.samples.encoded_text import BASE64, MEMO, POSTSCRIPT, WORDS, mail, mailbox, notebook, saved_page
+from tests.support.samples.encoded_text import (
+    BASE64,
+    MEMO,
+    POSTSCRIPT,
+    WORDS,
+    mail,
+    mailbox,
+    notebook,
+    saved_page,
+    wiki_export,
+)
+from tests.support.samples.office import docx
 
 PROSE = f"{WORDS}\n".encode() * (len(BASE64) // len(WORDS))
 """About as long as `BASE64`."""
@@ -29,6 +42,13 @@ DECODED = {
     "1767607200.M1P2.host:2,S": mail(attachment=None),
     "utf16.eml": mail(attachment=None).decode().encode("utf-16"),
     "page.mhtml": saved_page(),
+    "wiki.doc": wiki_export(),
+    "WIKI.DOCX": wiki_export().replace(b"\n", b"\r\n"),
+    "after-blank-lines.dot": b"\xef\xbb\xbf\r\n\r\n" + wiki_export(),
+    "utf16.doc": wiki_export().decode().encode("utf-16"),
+    "no-version.doc": saved_page().replace(b"MIME-Version: 1.0\n", b""),
+    "report.xls": saved_page(),
+    "report.xlsx": saved_page(),
 }
 WITH_UNREAD_CONTENT = {
     "Inbox": mailbox(),
@@ -46,7 +66,15 @@ WITH_UNREAD_CONTENT = {
 }
 ORDINARY = {
     "letter.txt": mail(),
-    "letter.doc": saved_page(),
+    "wiki.txt": wiki_export(),
+    "real.docx": docx(""),
+    "memo.doc": MEMO,
+    "rich.doc": b"{\\rtf1 " + wiki_export() + b"}",
+    "page.doc": b"<html><pre>\n" + wiki_export() + b"</pre></html>",
+    "fragment.doc": b"<p>Headers</p>\n<pre>\n" + wiki_export() + b"</pre>",
+    "word.doc": b'<?xml version="1.0"?>\n<w:wordDocument><w:binData>' + BASE64,
+    "bare.doc": BASE64,
+    "headers.xls": b"Header\tCount\nMIME-Version: 1.0\t3\n",
     "print.prn": POSTSCRIPT,
     "plots.json": notebook(),
     "bare.msg": BASE64,
@@ -89,3 +117,10 @@ def test_the_local_parser_warns_of_attachments_and_undecoded_source(name):
     parsed = parse_locally(BytesIO((DECODED | WITH_UNREAD_CONTENT)[name]), name)
     assert WORDS in parsed.text
     assert len(parsed.warnings) == (name in WITH_UNREAD_CONTENT)
+
+
+@pytest.mark.parametrize(("name", "magic"), [("a.docx", b"PK\x03\x04"), ("a.xls", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1")])
+def test_only_the_start_of_a_real_office_file_is_read(name, magic):
+    content = BytesIO(magic + wiki_export() * 10)
+    assert not detect_encoded_text(content, name)
+    assert content.tell() <= HEAD_BYTES
