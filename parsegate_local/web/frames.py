@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import html
 import re
+from collections.abc import Sequence
 from typing import Final
 
 from bs4.element import Tag
@@ -23,6 +25,8 @@ _SAVED_FROM_WEB: Final = re.compile(r"[_-](?:files|Dateien|fichiers|archivos|arq
 """The end of the folder into which a browser copies the frames of a page that it saves."""
 _QUERY_OR_LOGIN: Final = re.compile(r"\?.*|(?<=//)[^/]*@", re.S)
 """Either may hold a secret."""
+# <x:WorksheetSource HRef="report_files/sheet002.htm"/>
+_SHEET_SOURCE: Final = re.compile(r"""<x:WorksheetSource\s+HRef=("[^"<>]*"|'[^'<>]*')""", re.I)
 
 
 def expand_inner_pages(page: Tag, depth: int = 1) -> None:
@@ -43,11 +47,19 @@ def expand_inner_pages(page: Tag, depth: int = 1) -> None:
         del frame["src"]
 
 
-def note_missing_frames(page: Tag, text: str, files: LinkedFiles, *, is_frame: bool = False) -> None:
+def find_listed_sheets(markup: str) -> list[str]:
+    """Return the links to the sheets that a workbook's page lists for Excel, mostly within a comment."""
+    return [html.unescape(quoted[1:-1]) for quoted in _SHEET_SOURCE.findall(markup)]
+
+
+def note_missing_frames(
+    page: Tag, text: str, files: LinkedFiles, *, listed_sheets: Sequence[str] = (), is_frame: bool = False
+) -> None:
     """Note a caveat that names the missing files of a workbook's sheets, or else of the visible frames."""
     tags = [tag for tag in page.descendants if isinstance(tag, Tag) and tag.name in {"link", "frame", "iframe"}]
     # Excel's frame shows only the first sheet, but the page has such a link to each.
     sheets = [str(tag.get("href", "")) for tag in tags if tag.get("id") == "shLink"]
+    sheets += listed_sheets  # Other programs write only the list.
     is_wrapper = not is_frame and len(text) <= _MAX_WRAPPER_CHARACTERS
     frames = [str(tag.get("src", "")).strip() for tag in tags if _is_content_frame(tag, is_wrapper=is_wrapper)]
     links = dict.fromkeys(sheets or frames)

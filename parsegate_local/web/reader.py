@@ -13,7 +13,7 @@ from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.web.formulas.large_pages import without_drawings, without_formulas
 from parsegate_local.web.formulas.page import Formulas
-from parsegate_local.web.frames import expand_inner_pages, note_missing_frames
+from parsegate_local.web.frames import expand_inner_pages, find_listed_sheets, note_missing_frames
 from parsegate_local.web.large_pages import strip_tags, without_inline_files, without_scripts
 from parsegate_local.web.linked_files import LinkedFiles
 from parsegate_local.web.lists import number_lists
@@ -63,6 +63,7 @@ def html_page(
         )
         return unstructured_page(strip_tags(without_formulas(markup)))
     soup = parse_html(markup)
+    listed_sheets = [] if files is None else find_listed_sheets(markup)
     files = files or LinkedFiles()
     if bases := soup.find_all("base"):
         files = files.follow(str(bases[0].get("href", "")))
@@ -75,7 +76,7 @@ def html_page(
     _drop_unsafe_attributes(soup)
     number_lists(soup)
     text, depth, tags = _visible_text(soup)
-    note_missing_frames(soup, text, files, is_frame=is_frame)
+    note_missing_frames(soup, text, files, listed_sheets=listed_sheets, is_frame=is_frame)
     # Indented MathML has many lines, which are gone by now.
     lines = (soup.get_text() if has_formulas else markup).count("\n")
     if depth > MAX_DEPTH or _estimate_steps(soup, depth, tags + lines) > MAX_CONVERSION_STEPS:

@@ -256,6 +256,15 @@ def test_the_tags_of_an_inline_frame_count_towards_the_limit(monkeypatch):
     assert "too large" in warning
 
 
+@pytest.mark.parametrize(("saved", "missing"), [(["a.html", "b&c.html"], 0), (["a.html"], 1)])
+def test_a_saved_workbook_gives_every_sheet_that_it_lists_or_a_warning(saved, missing):
+    sheets = '<x:WorksheetSource HRef="a.html"/><x:WorksheetSource HRef="b&amp;c.html"/>'
+    workbook = f"<!--[if gte mso 9]><xml>{sheets}</xml><![endif]--><frameset><frame src=a.html></frameset>"
+    document = saved_page(workbook, dict.fromkeys(saved, "<table><tr><td>Fee</td><td>70</td></tr></table>"))
+    assert document.text.count("Fee") == len(saved)
+    assert ["b&c.html" in warning for warning in document.warnings] == [True] * missing
+
+
 def test_frames_that_were_saved_with_their_page_are_read():
     document = saved_page("<frameset><frame src=a.html><noframes>No frames</noframes></frameset>", {"a.html": "Fee"})
     assert (document.pages[0].text, document.warnings) == ("Fee", ())
