@@ -14,7 +14,7 @@ from models.tables import Job
 
 def count_for_job(job: Job, count: PageCount) -> PageCount:
     """The count to price a job by. One that is priced already, or has paid pages, goes on as it began."""
-    if job.page_count is not None and job.page_count.get("kind") == "text":
+    if job.page_count is not None and not is_encoded_text(job):
         return PageCount(**job.page_count)  # An earlier release may have left its Base64 out.
     if count.kind != ENCODED_TEXT:
         return count

@@ -28,6 +28,7 @@ from parsegate_local.file_types.archives import ARCHIVE_ERRORS
 from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_extension import detect_extension
 from parsegate_local.file_types.file_kind import HEAD_BYTES, FileKind, file_kind, file_size, file_suffix, reject_media
+from parsegate_local.file_types.text_kind import is_html_export, is_word_xml
 from parsegate_local.pdf.document import count_pdf_pages
 
 MAX_FRAMES: Final = 20_000
@@ -92,7 +93,8 @@ def _estimate_archive(content: BinaryIO, filename: str) -> PageCount:
 
 
 def _estimate_text_format(content: BinaryIO, filename: str, kind: FileKind, head: bytes) -> PageCount:
-    is_rtf, is_spreadsheet = head.startswith(b"{\\rtf"), file_suffix(filename) in SPREADSHEET_SUFFIXES
+    is_rtf = head.startswith(b"{\\rtf")
+    is_spreadsheet = file_suffix(filename) in SPREADSHEET_SUFFIXES and not detect_encoded_text(content, filename)
     content.seek(0)
     raw = content.read(MARKUP_SAMPLE_BYTES if is_rtf or kind in {"html", "markdown"} else TEXT_SAMPLE_BYTES)
     scale = file_size(content) / len(raw)
@@ -104,7 +106,15 @@ def _estimate_text_format(content: BinaryIO, filename: str, kind: FileKind, head
         return estimate_html(raw, scale=scale, as_spreadsheet=is_spreadsheet)
     if is_spreadsheet:
         return estimate_delimited(raw, scale=scale)
-    return estimate_text(raw, counts_base64=_is_billed_as_source(content, filename), scale=scale)
+    return estimate_text(raw, counts_base64=not _has_inline_pictures(content, filename, kind), scale=scale)
+
+
+def _has_inline_pictures(content: BinaryIO, filename: str, kind: FileKind) -> bool:
+    """Whether the provider is assumed to draw a text's Base64 as pictures. In any other text, it is billed."""
+    if kind == "markdown":
+        return True
+    is_markup = is_word_xml(content) or is_html_export(content, filename)
+    return is_markup and not _is_billed_as_source(content, filename)
 
 
 def _is_billed_as_source(content: BinaryIO, filename: str) -> bool:

@@ -16,7 +16,8 @@ from parsegate_local.estimates.upper_bounds import spreadsheet_count
 from parsegate_local.file_types.file_kind import detect_bomless_utf16, marked_encoding
 
 _INLINE_DATA: Final = re.compile(r"data:[\w/+.-]{0,100};base64,[A-Za-z0-9+/=%]*")
-_DECLARES_BASE64: Final = re.compile(r"content-transfer-encoding: *base64|<w:binData|<pkg:binaryData", re.IGNORECASE)
+# <w:binData w:name="wordml://03000001.png">
+_WORD_PICTURE: Final = re.compile(r"<w:binData|<pkg:binaryData", re.IGNORECASE)
 _BASE64_LINES: Final = re.compile(r"[A-Za-z0-9+/]{60,}={0,2}\s*")
 _DELIMITERS: Final = ",;\t|"
 _SAMPLE_CHARACTERS: Final = 64 * 1024
@@ -37,9 +38,9 @@ def decode(raw: bytes) -> str:
 
 
 def strip_inline_data(text: str) -> str:
-    """Remove embedded images and fonts: ``data:`` URLs, MIME parts and Word's XML parts."""
+    """Remove embedded images and fonts: ``data:`` URLs and Word's XML parts."""
     text = _INLINE_DATA.sub("", text)
-    return _BASE64_LINES.sub("", text) if _DECLARES_BASE64.search(text) else text
+    return _BASE64_LINES.sub("", text) if _WORD_PICTURE.search(text) else text
 
 
 def estimate_text(raw: bytes, *, counts_base64: bool, scale: float = 1.0) -> PageCount:

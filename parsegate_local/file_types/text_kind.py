@@ -41,6 +41,8 @@ _MHTML_HEADER: Final = re.compile(r"^content-type:\s*multipart/related", re.I | 
 _GIT_PATCH: Final = re.compile(r"From [0-9a-f]{40,64} Mon Sep 17 00:00:00 2001\n")
 """Git writes a patch as a mailbox with this fixed date."""
 _XML_WORKBOOK: Final = re.compile(r"<(?:\w+:)?Workbook\s[^<>]*urn:schemas-microsoft-com:office:spreadsheet")
+# <w:wordDocument xmlns:w="..."> or <pkg:package xmlns:pkg="...">
+_WORD_XML: Final = re.compile(r"<(?:w:wordDocument|pkg:package)[\s>]")
 _HTML_TAG: Final = re.compile(r"<(?:html|head|body|meta|table|style|div|p|h[1-6]|br)[\s/>]", re.I)
 _XML_DECLARATION: Final = re.compile(r"<\?xml\s")
 
@@ -100,6 +102,24 @@ def is_postscript(content: BinaryIO, filename: str) -> bool:
     return not is_source_name(filename) and _POSTSCRIPT.match(head) is not None
 
 
+def is_word_xml(content: BinaryIO) -> bool:
+    """Whether a text is a Word document that was saved as one XML file."""
+    head = _read_head(content)
+    return head.startswith("<") and _WORD_XML.search(head) is not None
+
+
+def is_html_export(content: BinaryIO, filename: str) -> bool:
+    """Whether a text is HTML under the name of an Office document. It may lack the tag ``<html>``."""
+    if file_suffix(filename) not in _OFFICE_SUFFIXES | WORD_AND_EXCEL_SUFFIXES:
+        return False
+    head = _read_head(content)
+    return _starts_as_html(head) and not _starts_as_mail(head, file_suffix(filename))
+
+
+def _starts_as_html(head: str) -> bool:
+    return _HTML_TAG.search(head) is not None and (head.startswith("<") or "<table" in head[:1024].lower())
+
+
 def _starts_as_mail(head: str, suffix: str) -> bool:
     headers = _HEADER_BLOCK.match(head)
     if headers is None:
@@ -110,7 +130,7 @@ def _starts_as_mail(head: str, suffix: str) -> bool:
 
 
 def _kind_of_export(head: str, suffix: str) -> TextKind:
-    if _HTML_TAG.search(head) and (head.startswith("<") or "<table" in head[:1024].lower()):
+    if _starts_as_html(head):
         return "html"
     if _XML_DECLARATION.match(head):
         raise DocumentRefused(

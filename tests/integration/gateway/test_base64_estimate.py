@@ -17,10 +17,11 @@ def site(simulator, tmp_path):
         yield site
 
 
-def test_the_quote_covers_the_bill(site):
+@pytest.mark.parametrize("name", ["a.txt", "a.json", "a.xml"])
+def test_the_quote_covers_the_bill(site, name):
     content = mail(attachment=PICTURE * 10)
-    quote = site.http.post("/v1/quote", files={"file": ("a.txt", content)}).raise_for_status().json()
-    job = run(site, submit(site, content, "a.txt"))
+    quote = site.http.post("/v1/quote", files={"file": (name, content)}).raise_for_status().json()
+    job = run(site, submit(site, content, name))
     assert not job["truncated"]
     assert billed(site) <= quote["pages"]
 
@@ -36,11 +37,13 @@ def test_the_quote_of_a_redo_covers_a_file_that_an_earlier_release_estimated(sit
     assert 0 < billed(site) <= redo["credits"]
 
 
-def test_a_job_that_is_priced_already_keeps_its_estimate(site):
-    with priced_as_ordinary_text():
-        leader = select(site, mail(), "1", name="a.txt")
-        follower = submit(site, mail(), "a.txt")
+@pytest.mark.parametrize(("name", "kind"), [("a.txt", "text"), ("a.doc", "text"), ("a.xls", "csv")])
+def test_a_job_that_is_priced_already_keeps_its_estimate_and_its_parser(site, name, kind):
+    with priced_as_ordinary_text(kind):
+        leader = select(site, mail(), "1", name=name)
+        follower = submit(site, mail(), name)
         site.world.drain()
     run(site, leader)
     assert run(site, follower)["state"] == "completed"
     assert get_job(uuid_of(follower)).page_count["pages"] == 1
+    assert not run(site, follower)["is_encoded_text"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import io
+import json
 import zipfile
 from contextlib import suppress
 
@@ -21,6 +22,8 @@ from tests.support.samples.local_parsing import saved
 from tests.support.samples.office import PARAGRAPH, PHOTO, WORD_BREAK, archive, docx, opendocument, word_text
 
 INLINE_PHOTO = f"data:image/jpeg;base64,{base64.b64encode(PHOTO).decode()}"
+PHOTO_LINES = base64.encodebytes(PHOTO).decode()
+WORD_2003_XML = f'<?xml version="1.0"?>\n<w:wordDocument a="b"><w:binData>{PHOTO_LINES}</w:binData></w:wordDocument>'
 BREAK_STYLE = '<style:style style:name="B"><style:paragraph-properties fo:break-before="page"/></style:style>'
 
 
@@ -183,6 +186,31 @@ def test_base64_counts_in_text_that_is_uploaded_as_its_source(name, content):
     assert counted(content, name).pages == pytest.approx(len(content) / 3000, rel=0.05)
 
 
-@pytest.mark.parametrize("name", ["a.md", "a.html", "a.json", "a.xml", "a.doc", "unnamed XML"])
-def test_base64_does_not_count_in_other_types(name):
-    assert counted(f'<?xml version="1.0"?><img src="{INLINE_PHOTO}"/>', name).pages == 1
+@cases(
+    picture_json=f'{{"logo": "{INLINE_PHOTO}"}}',
+    quoted_json=json.dumps({"part": WORD_2003_XML}),
+    invoice_xml=f'<?xml version="1.0"?><invoice><p>Paid</p><scan src="{INLINE_PHOTO}"/></invoice>',
+    unnamed=f'<?xml version="1.0"?><scan src="{INLINE_PHOTO}"/>',
+    word_txt=WORD_2003_XML,
+    mail_doc=mail(attachment=PHOTO),
+    mail_xls=mail(attachment=PHOTO),
+    mail_md=mail(attachment=PHOTO),
+    mail_rtf=mail(attachment=PHOTO),
+)
+def test_base64_counts_as_text(name, content):
+    assert counted(content, name).pages == pytest.approx(len(content) / 3000, rel=0.05)
+
+
+@cases(
+    notes_md=f"![Boiler]({INLINE_PHOTO})",
+    page_html=f'<img src="{INLINE_PHOTO}">',
+    page_doc=f'<html><img src="{INLINE_PHOTO}"></html>',
+    fragment_doc=f'<div><img src="{INLINE_PHOTO}"></div>',
+    word_xml=WORD_2003_XML,
+    word_doc=WORD_2003_XML,
+    unnamed=WORD_2003_XML,
+    utf16_xml=WORD_2003_XML.encode("utf-16"),
+    package_xml=f'<?xml version="1.0"?>\n<pkg:package a="b"><pkg:binaryData>{PHOTO_LINES}</pkg:binaryData>',
+)
+def test_the_inline_pictures_of_html_markdown_and_word_do_not_count(name, content):
+    assert counted(content, name).pages == 1
