@@ -29,7 +29,7 @@ from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.printing import check_single, output_folder, print_result
 from parsegate.cli.parse.quote import check_fields, quote_lines
 from parsegate.cli.parse.renewal import RENEWAL_WARNINGS
-from parsegate.cli.parse.report import Report
+from parsegate.cli.parse.report import TRUNCATED_SOURCE_WARNING, Report
 from parsegate.cli.parse.server import Server
 from parsegate.cli.quote_notes import read_rate
 from parsegate.cli.submission_options import check_document_id, exclude_option, submission_options
@@ -195,6 +195,8 @@ class _Steps:
         if not lines:
             self.report.say("There is nothing new to submit.")
         for task, decision in run.plan.decisions.items():
+            if task.keeps_truncated_source():
+                self.report.note(f"warning   {task.input.shown}: {TRUNCATED_SOURCE_WARNING}")
             if decision.reason in RENEWAL_WARNINGS:
                 self.report.note(f"warning   {task.input.shown}: {RENEWAL_WARNINGS[decision.reason]}")
 

@@ -142,7 +142,7 @@ def is_redo(job: Job, entry: Entry) -> bool:
 
 def _try_again(failed: Job, run: Run, facts: Facts) -> Decision:
     """Retry a job, unless that would treat encoded text otherwise than the run's quote does."""
-    would_upload = failed.mode == Mode.REAL or failed.paid_pages > 0
+    would_upload = failed.mode == Mode.REAL or any(job.paid_pages for job in facts.jobs)
     if facts.has_encoded_text and would_upload != run.has_mode_real:
         return Decision(Action.SUBMIT, Reason.OTHER_PARSER)
     return Decision(Action.RETRY, Reason.FAILED, failed)

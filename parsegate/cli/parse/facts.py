@@ -60,6 +60,8 @@ class Facts:
     """Routing still keeps every page that it kept for the outdated result."""
     has_encoded_text: bool = False
     """The input is encoded text, and the server knows such files. This is only looked up for a job without a result."""
+    has_truncated_source: bool = False
+    """The input is encoded text, and one of the jobs has a truncated result of its raw source."""
     is_edited: bool = False
     """A file of the written result was changed by hand. This is only looked up for a result that may be renewed."""
 

@@ -163,10 +163,12 @@ class Jobs:
         has_local_pages = entry.origin == Origin.LOCAL_PARSER or any(job.local_version for job in jobs)
         may_be_renewed = has_local_pages and entry.may_be_outdated(self._server.local_version)
         may_be_retried = any(not job.is_completed and job.is_encoded_text is not None for job in jobs)
+        is_truncated = any(job.is_completed and job.truncated for job in jobs)
         return replace(
             facts,
             jobs=jobs,
             has_encoded_text=may_be_retried and task.input.has_encoded_text(),
+            has_truncated_source=is_truncated and task.input.has_encoded_text(),
             is_renewal_free=task.is_renewal_free,
             is_edited=may_be_renewed and self.writer.has_edits(entry),
             is_written=self.writer.is_complete(entry),

@@ -10,6 +10,7 @@ from typing import Any
 
 from domain.job.callers import new_command_id
 from domain.job.states import JobState
+from domain.settings import Mode
 from parsegate.cli.parse.actions import Decision
 from parsegate.cli.parse.decision import is_up_to_date
 from parsegate.cli.parse.fingerprints import Fingerprints
@@ -17,7 +18,7 @@ from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.names import Namer
 from parsegate.cli.parse.outputs import FileFailed, Writer
-from parsegate.cli.parse.report import Report
+from parsegate.cli.parse.report import TRUNCATED_SOURCE_WARNING, Report
 from parsegate.cli.parse.server import Server
 
 
@@ -41,6 +42,7 @@ class Task:
     Args:
         signature: the file's size and modification time when it was hashed.
         is_local_only: the input must not be uploaded.
+        has_mode_real: see `Run`.
         correlation_id: tells a job that this run created from one that its idempotency key brought back.
         is_new: no earlier run saw its job finish, so its cost counts in this one.
         is_renewal_free: see `Facts`. It is found out once, for the plan, because that classifies the pages.
@@ -53,6 +55,7 @@ class Task:
     signature: tuple[int, int] | None
     fingerprints: Fingerprints
     is_local_only: bool = False
+    has_mode_real: bool = False
     correlation_id: str = field(default_factory=new_command_id)
     is_new: bool = False
     is_renewal_free: bool = False
@@ -62,9 +65,16 @@ class Task:
     @property
     def shown_entry(self) -> Entry:
         """The entry with every warning that the run reports."""
-        if self.renewal_warning is None:
-            return self.entry
-        return replace(self.entry, warnings=[*self.entry.warnings, self.renewal_warning])
+        warnings = list(self.entry.warnings)
+        if self.keeps_truncated_source():
+            warnings.append(TRUNCATED_SOURCE_WARNING)
+        if self.renewal_warning is not None:
+            warnings.append(self.renewal_warning)
+        return replace(self.entry, warnings=warnings)
+
+    def keeps_truncated_source(self) -> bool:
+        """Whether its result is a part of the raw source of encoded text, whose rest this run does not buy."""
+        return bool(self.entry.remaining_pages) and not self.has_mode_real and self.input.has_encoded_text()
 
     @property
     def job_id(self) -> str | None:
@@ -117,7 +127,14 @@ class Planner:
         for item, version in versions.items():
             entry = self._entry(item, version.content, namer)
             fingerprints = Fingerprints(version.content, item.filename, self._fields, is_routed=self._is_routed)
-            task = Task(item, entry, version.signature, fingerprints, is_local_only=item in local_only)
+            task = Task(
+                item,
+                entry,
+                version.signature,
+                fingerprints,
+                is_local_only=item in local_only,
+                has_mode_real=self._fields.get("mode") == Mode.REAL,
+            )
             origin = Origin.LOCAL_PARSER if task.is_local_only else self._server.origin
             if not _is_current(entry, fingerprints, origin):
                 self._start_over(task, origin)

@@ -26,6 +26,11 @@ from parsegate.cli.parse.records import Job
 from parsegate.cli.tables import printable
 
 _IDS_AND_NUMBERS: Final = re.compile(r"[\w-]*\d[\w-]*")
+TRUNCATED_SOURCE_WARNING: Final = (
+    f"This result is raw source, because {WHY_NOT_UPLOADED}. It stays, and the rest is not bought. "
+    "A new output folder gives the text for free: parse this file into one, with --mode local."
+)
+"""With ``--mode local`` it is free on every server. One of an earlier release would upload the file again."""
 _STAND_INS: Final[Mapping[int, str]] = {
     Origin.LOCAL_PARSER: "the local parser",
     Origin.SIMULATOR: "the simulator",
@@ -205,7 +210,8 @@ class Report:
         for warning in warnings:
             self.note(f"warning   {name}: {warning}")
         self._counts["warned"] += bool(warnings)
-        self._counts["truncated"] += bool(entry.remaining_pages)
+        if TRUNCATED_SOURCE_WARNING not in warnings:
+            self._counts["truncated"] += bool(entry.remaining_pages)
         is_routed_locally = entry.is_all_local and entry.origin != Origin.LOCAL_PARSER
         if entry.is_encoded_text:
             self._counts["encoded_text"] += 1
