@@ -28,9 +28,9 @@ from parsegate.cli.tables import printable
 _IDS_AND_NUMBERS: Final = re.compile(r"[\w-]*\d[\w-]*")
 TRUNCATED_SOURCE_WARNING: Final = (
     f"This result is raw source, because {WHY_NOT_UPLOADED}. It stays, and the rest is not bought. "
-    "A new output folder gives the text for free: parse this file into one, with --mode local."
+    "Instead of a retry, parse this file into a new output folder, which gives its text for free. "
+    "If your server is older than 0.13.0, add --mode local."
 )
-"""With ``--mode local`` it is free on every server. One of an earlier release would upload the file again."""
 _STAND_INS: Final[Mapping[int, str]] = {
     Origin.LOCAL_PARSER: "the local parser",
     Origin.SIMULATOR: "the simulator",
