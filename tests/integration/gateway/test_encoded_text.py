@@ -23,12 +23,21 @@ from tests.support.samples.encoded_text import (
     notebook,
     priced_as_ordinary_text,
     saved_page,
+    wiki_export,
 )
 from tests.support.samples.large_text import beyond_text_limit
 from tests.support.serving_site import site_of
 from tests.support.system.raw_server import RawServer, answering, reply
 
-FILES = {"a.eml": mail(), "a.mbox": mailbox(), "a.mht": saved_page(), "a.ps": POSTSCRIPT, "a.ipynb": notebook()}
+FILES = {
+    "a.eml": mail(),
+    "a.mbox": mailbox(),
+    "a.mht": saved_page(),
+    "a.ps": POSTSCRIPT,
+    "a.ipynb": notebook(),
+    "a.doc": wiki_export(),
+    "a.xls": saved_page(),
+}
 
 
 @pytest.fixture(params=["sqlite", "postgresql"])
@@ -98,21 +107,24 @@ def test_a_message_and_a_link_are_parsed_locally(site):
         assert run(site, response.json()["job_id"])["provenance"] == "mock"
 
 
-def test_both_llamacloud_apis_parse_it_when_the_budget_rejects_others(simulator, tmp_path):
+@pytest.mark.parametrize(("uploaded", "posted"), [("a.mbox", "a.eml"), ("a.doc", "a.xls")])
+def test_both_llamacloud_apis_parse_it_when_the_budget_rejects_others(simulator, tmp_path, uploaded, posted):
     with site_of(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED="reject") as site:
         daily_budget(site, 0)
-        file = site.sdk.files.create(file=("a.mbox", mailbox()), purpose="parse")
+        file = site.sdk.files.create(file=(uploaded, FILES[uploaded]), purpose="parse")
         job_id = site.sdk.parsing.create(file_id=file.id, tier="agentic", version="latest").id
         site.wait(job_id)
         assert WORDS in site.sdk.parsing.get(job_id, expand=["markdown"]).markdown.pages[0].markdown
 
-        response = site.http.post("/api/parsing/upload", files={"file": ("a.eml", mail())}, data={"target_pages": "3"})
+        response = site.http.post(
+            "/api/parsing/upload", files={"file": (posted, FILES[posted])}, data={"target_pages": "3"}
+        )
         job_id = response.raise_for_status().json()["id"]
         site.wait(job_id)
         assert WORDS in site.http.get(f"/api/parsing/job/{job_id}/result/markdown").json()["markdown"]
 
 
-@pytest.mark.parametrize("name", [None, "a.mht"])
+@pytest.mark.parametrize("name", [None, "a.mht", "a.doc"])
 def test_ocr_repeats_share_one_job_and_get_no_notice(simulator, tmp_path, name):
     with ocr_site(simulator, tmp_path) as site:
         for _ in range(2):
