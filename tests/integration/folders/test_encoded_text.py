@@ -114,6 +114,7 @@ def test_a_plain_run_does_not_retry_a_job_with_the_mode_real(site):
 def test_the_mode_real_sends_a_file_that_was_refused(site):
     Path("in/a.mbox").write_bytes(b"MIME-Version: 1.0\nContent-Type: application/pkcs7-mime\n\n" + BASE64)
     assert site.run("parse", "in", "-o", "out").status == 1
+    assert site.run("parse", "in", "-o", "out", "--mode", "real").status == 1
     assert site.run("parse", "in", "-o", "out", "--mode", "real", "--retry-failed").cost > 0
 
 
