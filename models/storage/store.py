@@ -11,7 +11,7 @@ import glob
 import os
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from datetime import datetime, timedelta
 from functools import partial
 from hashlib import sha256
@@ -218,6 +218,15 @@ class Store:
         """Read a whole file. Raises `NotFound` if it is missing."""
         with _disk_errors("read"), self.open(path) as opened:
             return opened.read()
+
+    def read_head(self, path: str, size: int) -> bytes:
+        """Read a file's first bytes, at most `CHUNK_BYTES`, without downloading the rest. Raises `NotFound`."""
+        self.guard.require()
+        if self.remote:
+            with closing(self.remote.stream(path)) as chunks:
+                return next(chunks, b"")[:size]
+        with _disk_errors("read"), self.open(path) as opened:
+            return opened.read(size)
 
     def link(self, source: str, target: str) -> None:
         """Copy a file, as a hard link where the disk has those. Raises `NotFound` if `source` is missing.

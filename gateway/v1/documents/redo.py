@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import asdict
+from functools import partial
 from typing import Final, Literal
 from uuid import UUID
 
@@ -37,7 +39,7 @@ from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.admin.operations import check_mode
 from gateway.v1.documents.actions import RetryResponse
-from gateway.v1.documents.redo_candidates import find_redo_candidates
+from gateway.v1.documents.redo_candidates import find_redo_candidates, map_concurrently
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from gateway.v1.money.rate import AssumedRate
 from models.admin.tokens import Bearer, TokenScope
@@ -133,18 +135,17 @@ class Redo(Resource):
         terms = {**request.model_dump(), "mode": Mode.REAL}
         refuse_ignored(query_fields(req), terms, USAGE, names=PRICE_FIELDS | SELECTING_FIELDS)
         check_mode(Mode.REAL, self._settings)
-        response, created = await run_in(self._pool, self._redo, bearer_of(req), request)
+        found = await find_redo_candidates(self._pool, self._store, MAX_JOBS, only_fallbacks=request.only_fallbacks)
+        await map_concurrently(partial(self._count_again, asyncio.Lock()), list(filter(_may_lack_base64, found)))
+        response, created = await run_in(self._pool, self._redo, bearer_of(req), request, found)
         for job_id in created:
             await self._dependencies.enqueue("check_budget", job_id=job_id)
         resp.media = response
         if created:
             resp.status = falcon.HTTP_202
 
-    def _redo(self, bearer: Bearer, request: RedoRequest) -> tuple[RedoResponse, Sequence[UUID]]:
+    def _redo(self, bearer: Bearer, request: RedoRequest, found: Sequence[Job]) -> tuple[RedoResponse, Sequence[UUID]]:
         now = self._clock()
-        found = find_redo_candidates(self._store, MAX_JOBS, only_fallbacks=request.only_fallbacks)
-        for job in filter(_may_lack_base64, found):
-            self._count_again(job)
         response = self._quote(found)
         if request.dry_run:
             return response, []
@@ -163,10 +164,16 @@ class Redo(Resource):
         ]
         return response, [job_id for _, job_id in jobs]
 
-    def _count_again(self, job: Job) -> None:
-        """Give a loaded job the estimate that its redo will get. It is not stored."""
-        with suppress(NotFound), self._store.open(job.document.raw_path) as content:
-            job.page_count = asdict(self._dependencies.parsers.count(content, job.document.filename))
+    async def _count_again(self, counting: asyncio.Lock, job: Job) -> None:
+        """Give a loaded job the estimate that its redo will get. It is not stored.
+
+        Downloads overlap, but counts take turns, because other requests need the few parsers too.
+        """
+        with suppress(NotFound), ExitStack() as stack:
+            content = await run_in(self._pool, stack.enter_context, self._store.open(job.document.raw_path))
+            async with counting:
+                count = await run_in(self._pool, self._dependencies.parsers.count, content, job.document.filename)
+            job.page_count = asdict(count)
 
     def _quote(self, found: Sequence[Job]) -> RedoResponse:
         now = self._clock()

@@ -2,28 +2,52 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import PurePosixPath
-from typing import Final
+from typing import Final, TypeVar
 
 from domain.errors import NotFound
 from domain.job.document_extensions import has_document_extension
+from gateway.http.threads import run_in
 from models.jobs.redo import find_fallback_jobs
-from models.storage.store import Store
+from models.storage.store import CHUNK_BYTES, Store
 from models.tables import Job
 from parsegate_local.file_types.encoded_text import detect_encoded_text, may_name_encoded_text
+from parsegate_local.file_types.file_kind import HEAD_BYTES, may_be_text
 from parsegate_local.file_types.private_keys import MAX_KEY_FILE_BYTES, detect_private_key
 
+FILES_AT_ONCE: Final = 16
+"""An object store takes about 25 ms for each file. These readers use half of the connections that are kept open."""
 _STEMS_OF_UNNAMED_FILES: Final = frozenset({"stdin", "document"})
 
+T = TypeVar("T")
 
-def find_redo_candidates(store: Store, limit: int, *, only_fallbacks: bool) -> list[Job]:
+
+async def find_redo_candidates(
+    pool: ThreadPoolExecutor, store: Store, limit: int, *, only_fallbacks: bool
+) -> list[Job]:
     """`find_fallback_jobs` without the files that a redo never uploads."""
     candidates: list[Job] = []
     last = None
-    while jobs := find_fallback_jobs(limit - len(candidates), only_fallbacks=only_fallbacks, after=last):
-        candidates += [job for job in jobs if not _is_never_uploaded(store, job)]
+    while len(candidates) < limit:
+        wanted = max(limit - len(candidates), FILES_AT_ONCE)
+        jobs = await run_in(pool, find_fallback_jobs, wanted, only_fallbacks=only_fallbacks, after=last)
+        if not jobs:
+            break
+        verdicts = await map_concurrently(lambda job: run_in(pool, _is_never_uploaded, store, job), jobs)
+        candidates += [job for job, is_left_out in zip(jobs, verdicts, strict=True) if not is_left_out]
         last = jobs[-1]
-    return candidates
+    return candidates[:limit]
+
+
+async def map_concurrently(read: Callable[[Job], Awaitable[T]], jobs: Sequence[Job]) -> list[T]:
+    """Call `read` for `FILES_AT_ONCE` jobs at a time, and return the results in order."""
+    results: list[T] = []
+    for first in range(0, len(jobs), FILES_AT_ONCE):
+        results += await asyncio.gather(*map(read, jobs[first : first + FILES_AT_ONCE]))
+    return results
 
 
 def _is_never_uploaded(store: Store, job: Job) -> bool:
@@ -35,10 +59,19 @@ def _is_never_uploaded(store: Store, job: Job) -> bool:
     if not may_be_key and not may_name_encoded_text(name):
         return False
     try:
+        if _is_large_binary_file(store, job):
+            return False
         with store.open(job.document.raw_path) as content:
             return detect_private_key(content) or detect_encoded_text(content, name)
     except NotFound:
         return False  # Its redo reports that, at no cost.
+
+
+def _is_large_binary_file(store: Store, job: Job) -> bool:
+    """Whether a file's start makes its download needless, as for DOCX. A small file takes one request either way."""
+    if job.document.counted_bytes <= CHUNK_BYTES:
+        return False
+    return not may_be_text(store.read_head(job.document.raw_path, HEAD_BYTES))
 
 
 def _without_added_extension(filename: str) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import os
 import shutil
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Generator, Mapping
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -113,7 +113,7 @@ class RemoteFiles:
     def open_ranged(self, path: str) -> IO[bytes]:
         return io.BufferedReader(RangedFile(self._backend, path, partial(self._read, path)), BUFFER_BYTES)
 
-    def stream(self, path: str) -> Iterator[bytes]:
+    def stream(self, path: str) -> Generator[bytes, None, None]:
         """A file's bytes in chunks, with one request."""
         body = self._read(path, lambda: self._backend.get(path).body)
         try:
