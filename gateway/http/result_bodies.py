@@ -23,7 +23,7 @@ from gateway.http.problems import Problem
 from gateway.http.result_child import Pieces, write_in_child, write_pieces
 from gateway.http.threads import run_in
 from models.jobs.redo import has_later_retry
-from models.storage.results import markdown_size, open_markdown
+from models.storage.results import file_checksum, markdown_size, open_markdown
 from models.storage.store import CHUNK_BYTES, Store
 from models.tables import Job
 
@@ -45,6 +45,10 @@ class Body:
         self.size = file.seek(0, os.SEEK_END)
         self._remaining = self.size
         file.seek(0)
+
+    async def checksum(self) -> str:
+        """Return the SHA-256 of the whole body."""
+        return await run_in(self._pool, file_checksum, self.file)
 
     async def send(self, resp: falcon.asgi.Response, byte_range: tuple[int, int] | None = None) -> None:
         """Respond with the body, or with its bytes from the first to the last of `byte_range`."""

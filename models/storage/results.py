@@ -125,7 +125,7 @@ def _load_pages(store: Store, job: Job) -> dict[str, Any]:
 
 def _verify_markdown(store: Store, job: Job, file: IO[bytes]) -> None:
     """Raise `ValueError` unless the file is the job's Markdown, or the whole Markdown of its replacement."""
-    checksum = _file_checksum(file)
+    checksum = file_checksum(file)
     if checksum == job.parsed_sha256:
         return
     if not _may_be_replaced(job) or checksum not in _replacement_checksums(job, _load_pages(store, job)):
@@ -144,7 +144,7 @@ def _verify_pages(store: Store, job: Job, stored: dict[str, Any]) -> None:
     # The pages are replaced first, so the Markdown may still be the job's own.
     expected = {job.parsed_sha256, *_replacement_checksums(job, stored)}
     with store_errors("read", is_local=True), store.open(str(job.parsed_path)) as file:
-        if _file_checksum(file) not in expected:
+        if file_checksum(file) not in expected:
             raise ValueError(_MISMATCH)
 
 
@@ -174,7 +174,8 @@ def _replacement_checksums(job: Job, stored: dict[str, Any]) -> set[str]:
     return checksums
 
 
-def _file_checksum(file: IO[bytes]) -> str:
+def file_checksum(file: IO[bytes]) -> str:
+    """The SHA-256 of a file, from its current position."""
     return _checksum(iter(partial(file.read, CHUNK_BYTES), b""))
 
 

@@ -66,6 +66,8 @@ _MISSING_PART_HINTS: Final[Mapping[str, str]] = {
     "metadata": "The provider returned none.",
     "forms": 'Submit the file as a new document, with processing_options.forms set to "enrich".',
 }
+_DIGEST_DIGITS: Final = 16
+"""Enough to tell the few bodies of one document apart."""
 _JSON_OBJECT_START: Final = re.compile(rb'\s*\{\s*"')
 _RESULT_HEADERS: Final[Mapping[str, str]] = {
     "ETag": "Identifies this result in this format.",
@@ -172,11 +174,14 @@ class Result(Resource):
             raise Problem(422, "unknown_format", f"Invalid format. Use one of {', '.join(MEDIA_TYPES)}.")
         job = await run_in(self._pool, get_completed_job, job_id, bearer_of(req))
         completeness = await run_in(self._pool, completeness_of, job)
-        etag = _etag(job, format_name, completeness)
-        if any(tag in ("*", etag) for tag in req.if_none_match or ()):
+        version = _version(job, format_name, completeness)
+        etag = _cached_etag(req, version)
+        if etag is not None:
             resp.status = falcon.HTTP_304
         else:
-            await _send(req, resp, await self._body(req, job, format_name, completeness), etag)
+            body = await self._body(req, job, format_name, completeness)
+            etag = _etag(job, format_name, version, await body.checksum())
+            await _send(req, resp, body, etag)
             resp.content_type = MEDIA_TYPES[format_name]
         resp.etag = etag
         resp.set_headers(completeness_headers(completeness))
@@ -185,7 +190,7 @@ class Result(Resource):
         resp.set_header("Cache-Control", "private, no-cache")
 
     async def _body(self, req: falcon.asgi.Request, job: Job, format_name: str, completeness: Completeness) -> Body:
-        if format_name == "markdown" and job.parts is None:
+        if _is_stored_file(job, format_name):
             return await markdown_body(self._dependencies, job)
         pieces = partial(_pieces, job, format_name, completeness)
         return await build_body(self._dependencies, req, job, pieces, in_child=await run_in(self._pool, is_large, job))
@@ -276,14 +281,38 @@ def _render_part(parts: ResultParts, name: str, job_fields: Mapping[str, Any]) -
     return b"".join([memoryview(encoded)[: encoded.rindex(b"}")], b",", json.dumps(job_fields).encode()[1:]])
 
 
-def _etag(job: Job, format_name: str, completeness: Completeness) -> str:
-    # Each format needs its own strong ETag (RFC 9110, 8.8.3).
-    etag = str(job.parsed_sha256) if format_name == "markdown" else f"{job.parsed_sha256}-{format_name}"
-    if MEDIA_TYPES[format_name] != JSON or not (job.archive_bytes or completeness["warnings"]):
-        return etag
-    # Without changing the Markdown, a refetch can change the archive and the warnings, and a retry those of the pages.
-    version = json.dumps([str(job.job_id), job.archive_bytes, completeness])
-    return f"{etag}-{sha256(version.encode()).hexdigest()[:12]}"
+def _is_stored_file(job: Job, format_name: str) -> bool:
+    """Whether the body is the file whose checksum is the job's `parsed_sha256`."""
+    return format_name == "markdown" and job.parts is None
+
+
+def _version(job: Job, format_name: str, completeness: Completeness) -> str:
+    """Identify the committed result in one format, without reading it."""
+    if _is_stored_file(job, format_name):
+        return str(job.parsed_sha256)
+    # Without changing the Markdown, a refetch can change the archive and the warnings, and a retry the pages.
+    details = json.dumps([str(job.job_id), job.parsed_sha256, job.archive_bytes, completeness])
+    return f"{format_name}-{sha256(details.encode()).hexdigest()[:_DIGEST_DIGITS]}"
+
+
+def _etag(job: Job, format_name: str, version: str, checksum: str) -> str:
+    """Return the strong ETag of a body with this checksum (RFC 9110, 8.8.3).
+
+    The version alone is not enough, because a retry or a redo replaces the files before it is committed.
+    """
+    if _is_stored_file(job, format_name):
+        return checksum
+    return f"{version}.{checksum[:_DIGEST_DIGITS]}"
+
+
+def _cached_etag(req: falcon.asgi.Request, version: str) -> str | None:
+    """Return the ETag in `If-None-Match` that is of this version, if there is one."""
+    for tag in req.if_none_match or ():
+        if tag == "*":
+            return version
+        if tag.partition(".")[0] == version:
+            return str(tag)
+    return None
 
 
 def _check_finished(job: Job) -> None:

@@ -32,18 +32,18 @@ READS = (
 def outdated(site, monkeypatch):
     """Makes a job whose local pages a renewal changes."""
 
-    def with_old_pages(read):
+    def with_old_pages(read, fields):
         def read_as_before(*arguments, **options):
             parsed = read(*arguments, **options)
-            return replace(parsed, pages=tuple(replace(page, markdown=OLD) for page in parsed.pages))
+            return replace(parsed, pages=tuple(replace(page, **dict.fromkeys(fields, OLD)) for page in parsed.pages))
 
         return read_as_before
 
-    def make(layout="pp", mode=Mode.REAL):
+    def make(layout="pp", mode=Mode.REAL, fields=("markdown",)):
         site.world.mode = mode
         with monkeypatch.context() as patch:
-            patch.setattr(ParserPool, "parse", with_old_pages(ParserPool.parse))
-            patch.setattr(ParserPool, "classify", with_old_pages(ParserPool.classify))
+            patch.setattr(ParserPool, "parse", with_old_pages(ParserPool.parse, fields))
+            patch.setattr(ParserPool, "classify", with_old_pages(ParserPool.classify, fields))
             job_id = run(site, routed(site, layout))["job_id"]
         Job.update(local_version=FIRST_LOCAL_VERSION).execute()
         return job_id
@@ -84,6 +84,37 @@ def test_a_read_gets_the_old_or_the_new_result_after_each_file(site, outdated, m
 
     assert seen == {"old", "new"}
     assert versions_read(site, job_id) == {"new"}
+
+
+@pytest.mark.parametrize("fields", [("markdown", "text"), ("text",)], ids=["all changes", "only the text changes"])
+@pytest.mark.parametrize(("layout", "mode"), [("pp", Mode.MOCK), ("pT", Mode.REAL)])
+def test_one_etag_never_stands_for_two_bodies(site, outdated, monkeypatch, layout, mode, fields):
+    job_id = outdated(layout, mode, fields)
+    paths = [f"{READS[0].format(job_id)}?format={name}" for name in ("markdown", "text", "json", "items")]
+    before = {path: site.http.get(path) for path in paths}
+    bodies = {response.headers["ETag"]: response.content for response in before.values()}
+    move_all = Store.move_all
+
+    def read_and_resume():
+        for path, old in before.items():
+            now = site.http.get(path).raise_for_status()
+            assert bodies.setdefault(now.headers["ETag"], now.content) == now.content
+            resumed = site.http.get(path, headers={"Range": "bytes=5-", "If-Range": old.headers["ETag"]})
+            assert resumed.content == (old.content[5:] if resumed.status_code == 206 else now.content)
+
+    def move_and_read(store, targets):
+        for source, target in targets.items():
+            move_all(store, {source: target})
+            read_and_resume()
+
+    monkeypatch.setattr(Store, "move_all", move_and_read)
+    run(site, retry(site, job_id))
+
+    read_and_resume()
+    for path, old in before.items():
+        is_same = site.http.get(path).content == old.content
+        revalidated = site.http.get(path, headers={"If-None-Match": old.headers["ETag"]})
+        assert is_same or revalidated.status_code == 200
 
 
 def test_a_large_result_may_be_renewed_after_the_request_has_loaded_its_job(site, outdated, monkeypatch):
