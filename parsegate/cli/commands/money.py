@@ -76,9 +76,10 @@ def quote(
     if offline or len(names) < len(paths) or not has_server(settings):
         _show_estimate(paths, exclude, fields, settings, as_json=as_json)
         return
-    if excluded:
-        click.echo(describe_excluded(excluded), err=True)
-    patterns.warn([(name, name) for name in taken])
+    if not as_json:
+        if excluded:
+            click.echo(describe_excluded(excluded), err=True)
+        patterns.warn([(name, name) for name in taken])
     files = [DOCUMENT.convert(path, None, click.get_current_context()) for path in taken]
     if not files:
         raise RequestRejected("Found no documents to quote.")
@@ -101,8 +102,10 @@ def _show_estimate(
     from parsegate.cli.savings.estimate import estimate_savings
     from parsegate.cli.savings.report import describe_left_out, estimate_json, print_estimate
 
-    # A script may read the JSON and the progress as one stream.
-    estimate = estimate_savings(paths, fields, settings, exclude=exclude, logs_progress=not as_json)
+    # A script may read the JSON, the warnings and the progress as one stream.
+    estimate = estimate_savings(
+        paths, fields, settings, exclude=exclude, logs_progress=not as_json, warns_of_patterns=not as_json
+    )
     left_out = estimate.inventory.left_out
     if not estimate.inventory.files and not estimate.inventory.encoded_text:
         if not left_out:

@@ -88,6 +88,7 @@ class Finder:
         fail: called with a name and a message for each argument or file that cannot be used.
         note: called with a message about what is left out.
         exclude: the patterns of ``--exclude``. Warnings about them go to standard error.
+        warns_of_patterns: False leaves those warnings out.
     """
 
     def __init__(
@@ -97,6 +98,8 @@ class Finder:
         fail: Callable[[str, str], None],
         note: Callable[[str], None],
         exclude: Sequence[str] = (),
+        *,
+        warns_of_patterns: bool = True,
     ) -> None:
         self.other_types: list[str] = []
         self.key_inputs: list[Input] = []
@@ -106,6 +109,7 @@ class Finder:
         self._fail = fail
         self._note = note
         self._exclude = ExcludePatterns(exclude)
+        self._warns_of_patterns = warns_of_patterns
         self._visited: set[str] = set()
         self._named_keys: list[str] = []
 
@@ -146,7 +150,8 @@ class Finder:
         documents = self._without_other_types(found, named)
         taken = [(item.location, item.shown) for item in documents]
         taken += [(_url_path(item.location), item.shown) for item in others if item.is_url]
-        self._exclude.warn(taken)
+        if self._warns_of_patterns:
+            self._exclude.warn(taken)
         return documents + others
 
     def warn_of_named_keys(self) -> None:

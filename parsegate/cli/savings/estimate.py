@@ -81,6 +81,7 @@ def estimate_savings(
     *,
     exclude: Sequence[str] = (),
     logs_progress: bool,
+    warns_of_patterns: bool = True,
 ) -> Estimate:
     """Price the files below `paths` on the tier in `fields`, or on every tier that allows its options.
 
@@ -97,7 +98,14 @@ def estimate_savings(
     notes: list[str] = []
     with closing(Readers(logs_progress=logs_progress)) as readers:
         with readers.progress("Finding files"):
-            finder = Finder(None, settings.data_dir, not_found.__setitem__, notes.append, exclude)
+            finder = Finder(
+                None,
+                settings.data_dir,
+                not_found.__setitem__,
+                notes.append,
+                exclude,
+                warns_of_patterns=warns_of_patterns,
+            )
             inputs = finder.find(paths)
         estimate = estimate_inputs(
             readers,

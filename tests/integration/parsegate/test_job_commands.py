@@ -69,6 +69,13 @@ def test_shared_flags_reach_the_job_and_the_quote(site):
     assert Job.select().count() == 1
 
 
+@pytest.mark.parametrize("pattern", ["*.tmp", "b.pdf"], ids=["finds nothing", "finds a file"])
+def test_a_server_quote_as_json_has_no_note_about_a_pattern_beside_it(site, pattern):
+    paths = [str(make_pdf(site.folder / name, [name])) for name in ("a.pdf", "b.pdf")]
+    assert "--exclude" in run(site, "quote", *paths, "--exclude", pattern).stderr
+    assert json.loads(run(site, "quote", *paths, "--exclude", pattern, "--json").output)["credits"] > 0
+
+
 def test_ambiguous_id_lists_the_candidates_and_changes_nothing(site):
     submit(site, job_id=FIRST)
     submit(site, job_id=SECOND)
