@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 import click
+import httpx
 
 from domain.config.sources import TOKEN_FILE, URL_FILE
 from domain.errors import BadSetting
@@ -183,7 +184,18 @@ def describe_error(error: ParsegateError) -> str:
             "The API token is invalid, expired or revoked. Set PARSEGATE_TOKEN to a token from "
             "'parsegate token create', or unset it in the directory where 'parsegate up' runs."
         )
-    is_running = isinstance(error, UnexpectedResponse) or VERIFY_FAILED in str(error)
-    if isinstance(error, ConnectionFailed) and not is_running:
+    if _is_server_slow(error):
+        return f"{error} The server accepted the connection, but did not respond in time. It may still do the work."
+    if is_server_down(error):
         return f"{error} Start it with 'parsegate up', or set PARSEGATE_URL."
     return str(error)
+
+
+def is_server_down(error: ParsegateError) -> bool:
+    """Whether an error suggests that no server is running."""
+    has_responded = isinstance(error, UnexpectedResponse) or VERIFY_FAILED in str(error)
+    return isinstance(error, ConnectionFailed) and not has_responded and not _is_server_slow(error)
+
+
+def _is_server_slow(error: ParsegateError) -> bool:
+    return isinstance(error.__cause__, httpx.ReadTimeout | httpx.WriteTimeout)

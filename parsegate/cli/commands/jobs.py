@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
@@ -15,13 +16,13 @@ from domain.settings import read_settings
 from parsegate.cli.commands.client import print_outcomes, print_warnings
 from parsegate.cli.commands.parameters import SECONDS, Choice, confirm
 from parsegate.cli.commands.retry import retry_jobs
-from parsegate.cli.connection import call, call_once, connect
+from parsegate.cli.connection import call, call_once, connect, is_server_down
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id, resolve_job_ids
 from parsegate.cli.output import json_option, print_json, print_result
 from parsegate.cli.quote_notes import rate_note
-from parsegate_client import Client
+from parsegate_client import Client, ConnectionFailed
 
 
 @click.group()
@@ -119,9 +120,36 @@ def wait_for_jobs(job_ids: Sequence[str], timeout: float | None, as_json: bool) 
         sys.exit(1)
 
 
+_STOP_WITH_DATA_FOLDER: Final = (
+    "A server also sends waiting jobs to LlamaParse. To stop one, first run 'parsegate jobs cancel --unsent ID' where "
+    "the data is, which needs no server. Then start one with 'parsegate up'."
+)
+_STOP_WITH_URL: Final = (
+    "A server also sends waiting jobs to LlamaParse. To stop one, first run 'parsegate jobs cancel --unsent ID' in the "
+    "server's directory, with its settings and without PARSEGATE_URL, which needs no server. With RabbitMQ, you can "
+    "instead start only 'parsegate gateway', while no worker runs, and repeat this command."
+)
+
+
+@contextmanager
+def _advice_that_sends_nothing() -> Iterator[None]:
+    """Replace the usual advice to start a server, which would upload the job that the user wants stopped."""
+    try:
+        yield
+    except ConnectionFailed as error:
+        if not is_server_down(error):
+            raise
+        advice = _STOP_WITH_DATA_FOLDER if read_settings().client_url is None else _STOP_WITH_URL
+        raise click.ClickException(f"{error} {advice}") from error
+
+
 @jobs.command("cancel")
 @click.argument("job_ids", nargs=-1, type=JOB_ID)
-@click.option("--unsent", is_flag=True, help="Leave the jobs that the provider has. This needs no running server.")
+@click.option(
+    "--unsent",
+    is_flag=True,
+    help="Leave the jobs that the provider has. This needs no running server, unless PARSEGATE_URL is set.",
+)
 @click.option(
     "--folder",
     metavar="DIR",
@@ -146,7 +174,7 @@ def cancel_jobs(job_ids: Sequence[str], unsent: bool, folder: Path | None, as_js
     cancel = cancel_if_unsent if unsent else Client.cancel
     cancelled: list[dict[str, Any]] = []
     # Only a running server can stop a job at the provider. Without settings, `connect` may serve the stored data.
-    with connect(None if unsent else read_settings()) as client:
+    with _advice_that_sends_nothing(), connect(None if unsent else read_settings()) as client:
         try:
             for job_id in resolve_job_ids(client, job_ids) if folder is None else jobs_of_folder(client, folder):
                 job = cancel(client, job_id)
@@ -177,7 +205,7 @@ def delete_jobs(job_ids: Sequence[str], yes: bool, as_json: bool) -> None:
     """
     if not yes and not confirm(f"Delete {pluralize(len(job_ids), 'document')} permanently?"):
         raise click.Abort
-    with connect() as client:
+    with _advice_that_sends_nothing(), connect() as client:
         _show_erasures(client, job_ids, "DELETE", "/v1/documents/{}", as_json)
 
 
@@ -228,6 +256,8 @@ _REDO_HEADINGS: Final = {
     None: "Parsed locally by an earlier release, perhaps on purpose",
 }
 """By the value of `meant_to_be_local`."""
+_REDO_TIMEOUT_S: Final = 300.0
+"""The server reads a thousand stored files or more before it responds, perhaps from a distant object store."""
 
 
 @jobs.command("redo")
@@ -253,7 +283,7 @@ def redo_jobs(provenance: str, only_fallbacks: bool, dry_run: bool, yes: bool, a
     request: dict[str, Any] = {"provenance": provenance}
     if only_fallbacks:
         request["only_fallbacks"] = True
-    with connect() as client:
+    with connect(timeout_s=_REDO_TIMEOUT_S) as client:
         response = call(client, "POST", "/v1/redo", json=request | {"dry_run": True})
         if not as_json:
             _print_redo(response)
