@@ -5,9 +5,14 @@ from __future__ import annotations
 from actors.admission.admit import admit_after
 from actors.context import Context, log
 from actors.recovery.early_events import bind_if_early, remember_hint
-from actors.recovery.late_events import record_if_unexpected, record_unknown_job
+from actors.recovery.late_events import (
+    record_if_unexpected,
+    record_late_event,
+    record_rejected_event,
+    record_unknown_job,
+)
 from actors.recovery.no_result import NoResult
-from actors.recovery.nothing_to_fetch import choose_provider_job, resume_if_interrupted
+from actors.recovery.nothing_to_fetch import is_about_earlier_range, resume_if_interrupted, search_if_cancelled
 from actors.recovery.ownership import confirm_origin
 from actors.results.fetch import collect_result
 from actors.results.parse_locally import finish_local_parse
@@ -16,7 +21,7 @@ from actors.results.settlement import provider_for, read_bill, recheck_drifts, s
 from domain.errors import InvalidResponse, Misconfigured, NotFound, ProviderBusy, ProviderRejected, Transient
 from domain.job.coverage import requested_pages_of
 from domain.job.parts import provider_part
-from domain.job.states import FINAL, Provenance
+from domain.job.states import FINAL, AttemptState, Provenance
 from domain.money.pricing import has_mixed_prices
 from domain.wire.messages import EventMessage
 from llamaparse.provider import JobStatus, ProviderJob, ProviderResult
@@ -55,7 +60,7 @@ def _find_job(context: Context, event: EventMessage) -> Snapshot | None:
 
 
 def _fetch_and_store(context: Context, snapshot: Snapshot, attempt: Attempt, event: EventMessage) -> None:
-    provider_job_id = choose_provider_job(context, snapshot, attempt, event)
+    provider_job_id = _choose_provider_job(context, snapshot, attempt, event)
     if provider_job_id is None:
         return
     fetched = _fetch(context, snapshot, attempt, provider_job_id)
@@ -71,6 +76,22 @@ def _fetch_and_store(context: Context, snapshot: Snapshot, attempt: Attempt, eve
         _store(context, current, attempt, result, event.event_id)
     else:
         NoResult(context, current, attempt).handle_status(provider_job)
+
+
+def _choose_provider_job(context: Context, snapshot: Snapshot, attempt: Attempt, event: EventMessage) -> str | None:
+    """Return the id of the provider job to fetch. None if there is none, and the event has been handled."""
+    is_unsent = attempt.state == AttemptState.OPEN
+    if is_about_earlier_range(snapshot, attempt, event):
+        if not is_unsent:
+            record_late_event(context, event, event.event_type)
+        return None
+    provider_job_id = attempt.provider_job_id or event.provider_job_id
+    if event.provider_job_id not in {None, provider_job_id}:
+        record_rejected_event(context, event, "other_provider_job")
+    if provider_job_id is None or is_unsent:
+        search_if_cancelled(context, snapshot)
+        return None
+    return provider_job_id
 
 
 def _fetch(
