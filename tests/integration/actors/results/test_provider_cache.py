@@ -244,3 +244,26 @@ def test_zero_cost_is_not_accepted_after_48_hours(world):
     second = world.run_until(submit(world, "b.txt", TEXT))
     assert second.cost == attempts.for_job(second.job_id)[0].estimate > 0
     assert [drift.kind for drift in Drift.select()] == ["unexplained_zero"]
+
+
+def test_a_slow_poll_does_not_cancel_the_provider_job_that_another_worker_has_stored(world, hooks, monkeypatch):
+    hooks.on_response = report_running
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
+    world.wait_for_provider_completion()
+    Attempt.update(borrowed=True).execute()  # The create response had no tags. Each poll now corrects this.
+    event = EventMessage(job_id=job.job_id)
+    provider_class = type(world.services.provider)
+    fetch_result = provider_class.fetch_result
+
+    def fetch_and_be_overtaken(*arguments, **options):
+        still_running = fetch_result(*arguments, **options)
+        monkeypatch.setattr(provider_class, "fetch_result", fetch_result)
+        hooks.on_response = nothing
+        world.handle_event(event)
+        return still_running
+
+    monkeypatch.setattr(provider_class, "fetch_result", fetch_and_be_overtaken)
+    world.handle_event(event)
+
+    assert (records.get_job(job.job_id).state, Attempt.get().borrowed) == (JobState.COMPLETED, False)
+    assert world.stats()["cancel_requests"] == 0
