@@ -54,6 +54,8 @@ def _is_never_uploaded(store: Store, job: Job) -> bool:
     """Whether a job's file is a private key or encoded text. Jobs record only the second, and only since 0.12.0."""
     if not job.pages_guessed:
         return False  # a PDF or an image
+    if job.page_count is not None and job.page_count.get("kind") == "office":
+        return False  # The kind comes from the content, so a key or MHTML with an Office name has another.
     name = _without_added_extension(job.document.filename)
     may_be_key = job.document.counted_bytes <= MAX_KEY_FILE_BYTES
     if not may_be_key and not may_name_encoded_text(name):

@@ -2,6 +2,8 @@
 
 import threading
 from contextlib import contextmanager
+from dataclasses import asdict
+from io import BytesIO
 from uuid import UUID
 
 import pytest
@@ -15,12 +17,13 @@ from models.storage.store import Store
 from models.tables import Job
 from tests.support.database import state_of
 from tests.support.gateway_harness import complete, running_gateway, settings_of
-from tests.support.samples.encoded_text import mailbox
+from tests.support.samples.encoded_text import mailbox, saved_page
 from tests.support.samples.private_keys import pem
 from tests.support.system.amazon_s3 import running_amazon_s3
 
 MIB = 1024 * 1024
 PATIENCE_S = 10
+DER_KEY = b"\x30\x82\x01\x00\x02\x01\x00\x30" + bytes(252)
 
 
 @pytest.fixture
@@ -95,9 +98,25 @@ def test_a_large_office_file_is_not_downloaded(gateway, monkeypatch, size):
     assert names_in(post_redo(gateway)) == ["report.docx"]
 
 
-def test_a_large_key_file_and_a_large_mailbox_are_left_out(gateway):
+def test_a_file_that_was_counted_as_an_office_document_is_not_read(gateway, monkeypatch):
+    parsed_locally(gateway, "report.docx", b"PK\x03\x04", page_count={"pages": 1, "guessed": True, "kind": "office"})
+    monkeypatch.delattr(RemoteFiles, "_read")
+
+    assert names_in(post_redo(gateway)) == ["report.docx"]
+
+
+@pytest.mark.parametrize("name", ["a.doc", "a.docx", "a.xls", "a.xlsx", "a.pptx", "a.odt", "a.rtf"])
+@pytest.mark.parametrize("key", [pem().encode(), DER_KEY], ids=["PEM", "DER"])
+def test_a_key_with_the_name_of_an_office_file_is_left_out(gateway, name, key):
+    parsed_locally(gateway, name, key, page_count=asdict(gateway.dependencies.parsers.count(BytesIO(key), name)))
+
+    assert names_in(post_redo(gateway)) == []
+
+
+def test_large_key_files_and_large_encoded_text_are_left_out(gateway):
     parsed_locally(gateway, "bundle.txt", (pem("CERTIFICATE") * 2000 + pem()).encode())
     parsed_locally(gateway, "Inbox", mailbox() + b"More words.\n" * 100_000)
+    parsed_locally(gateway, "export.doc", saved_page() + b"\r\n" * MIB)
 
     assert names_in(post_redo(gateway)) == []
 
