@@ -22,6 +22,9 @@ _HEADERS_OR_BLANK_LINE: Final = re.compile(
 """The lines from "Content-Type: text/plain" on, with a "--part1" before them, or else the spaces of a blank line."""
 _KNOWN_HEADER: Final = re.compile(rb"^(?:(?:x|content)-[!-9;-~]++|subject|from|to|date)(?=:)", re.I | re.M)
 """The name in "X-Spam-Flag: NO"."""
+_ONE_WORD_HEADERS: Final = rb"subject|from|to|date|cc|bcc|sender|received|references|precedence|importance|organization"
+_START_OF_FORM: Final = re.compile(rb"^[ \t]++\r?\n(?!(?:%s):)[a-z]++:" % _ONE_WORD_HEADERS, re.I | re.M)
+"""A blank line and the "Name:" below it. The name of nearly every other header has a hyphen."""
 
 
 def clear_blank_lines(first_block: bytes, later_blocks: Iterable[bytes]) -> Iterator[bytes]:
@@ -54,7 +57,8 @@ def _last_known_header(lines: bytes, *, is_part: bool) -> int:
     """Return where the last known header before the body starts. Each blank line above it continues a header."""
     position = 0
     names: set[bytes] = set()
-    for header in _KNOWN_HEADER.finditer(lines):
+    form = _START_OF_FORM.search(lines)
+    for header in _KNOWN_HEADER.finditer(lines, 0, form.start() if form else len(lines)):
         name = header[0].lower()
         is_after_blank_line = _BLANK_LINE.search(lines, position, header.start()) is not None
         if is_after_blank_line and _is_in_body(name, names, is_part=is_part):

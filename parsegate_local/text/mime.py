@@ -26,7 +26,7 @@ _OTHER_LINE: Final = re.compile(rb"^(?![ \t]*+[A-Za-z0-9+/=]*+[ \t\r]*+$)", re.M
 """The start of a line that is neither Base64 nor blank."""
 _BASE64_PIECE: Final = re.compile(rb"[A-Za-z0-9+/]++={0,2}")
 _WORDS: Final = re.compile(rb"(?:[A-Z]?[a-z]++)+\d*")
-_SIGN_OF_BASE64: Final = re.compile(rb"^[A-Za-z0-9+/]{20}|^[^?\n]*[A-Za-z0-9+/]==?\r?$", re.M)
+_SIGN_OF_BASE64: Final = re.compile(rb"^[ \t]*+[A-Za-z0-9+/]{20}|^[^?\n]*[A-Za-z0-9+/]==?\r?$", re.M)
 """A line that starts with no ordinary word, or ends with padding and is no link. A list's footer has neither."""
 _FOOTER_LINE: Final = re.compile(
     rb"^[ \t]*+(?:[^A-Za-z0-9+/=\s]|={3}"  # "-----" or "====="
@@ -34,7 +34,9 @@ _FOOTER_LINE: Final = re.compile(
     rb"|[A-Za-z0-9]{1,19}+ ++(?:[A-Z]?[a-z]++|[A-Z]++)\b)",  # "Sent through the list", but not "ZSBy aXNl"
     re.M,
 )
-"""The start of a line of text. Base64 with a stray character, such as "ZmVl!ZQ==", is none."""
+"""The start of a line of text. Most Base64 with a stray character, such as "ZmVl!ZQ==", is none."""
+_ONE_STRAY_CHARACTER: Final = re.compile(rb"[ \t]*+(?=\S{4})[A-Za-z0-9+/]*+[^\s=][A-Za-z0-9+/]*+=*+\r?$", re.M)
+"""A line such as "!ZSByaXNl" or "Thanks,", which may be either damaged Base64 or the start of a footer."""
 _EMPTY_LINE: Final = re.compile(rb"\n[ \t\r]*+\n")
 """The two line ends between "SGVsbG8h" and a "John" that stands apart from it."""
 
@@ -107,7 +109,9 @@ def _without_footer(raw: bytes) -> bytes:
     is_plain_text = not encoded or _is_words(encoded)
     if is_plain_text:
         return raw
-    if _SIGN_OF_BASE64.search(raw, end):
+    follows_directly = not raw[:end].endswith((b"\n\n", b"\n\r\n"))
+    may_go_on = follows_directly and _ONE_STRAY_CHARACTER.match(raw, end)
+    if may_go_on or _SIGN_OF_BASE64.search(raw, end):
         _note_damaged_base64()
         return raw
     first_lines, *later_lines = _EMPTY_LINE.split(encoded, maxsplit=1)

@@ -66,6 +66,11 @@ def test_a_body_after_a_line_of_spaces_loses_nothing(body):
     assert read(with_part(f"Content-Type: text/plain\n \n{body}")) == f"{HEADERS}\n{body}"
 
 
+@pytest.mark.parametrize("body", ["Name: Ann\nTo: Rome\nAmount: 14", "https://example.org\nTo: Rome\n\nThanks."])
+def test_a_form_keeps_a_line_that_could_be_the_missing_header(body):
+    assert read(f"{HEADERS} \n{body}\n") == f"{HEADERS}\n{body}"
+
+
 def test_an_attached_mail_after_a_line_of_spaces_keeps_its_headers():
     part = f"Content-Type: message/rfc822\n \nX-Mailer: Post\n{HEADERS}{ENCODED}"
     assert read(with_part(part)) == f"{HEADERS}\n{TEXT}"

@@ -126,6 +126,18 @@ def test_stray_characters_in_base64_start_no_footer(body):
     assert not parsed.warnings
 
 
+@pytest.mark.parametrize(
+    "body",
+    [
+        b"VGhlIGZl\n!ZSByaXNlcyBub3cu\n",
+        b"VGhlIGZl\nZSBy.aXNlcyBub3cu\n",
+        b" VGhlIGZl\n Z.S.\n ByaXNlcyBub3cuICAgICAg\n",
+    ],
+)
+def test_base64_with_a_line_that_looks_like_a_footer_is_not_cut(body):
+    assert "The fee rises now." in mail(body, transfer="base64").text
+
+
 def flowed(body):
     return mail(body.encode(), "utf-8; format=flowed").text.partition("\n\n")[2]
 
