@@ -175,11 +175,17 @@ def _find_referenced_end(content: BinaryIO, dictionary: bytes, start: int, lengt
     Looking that up is slow. Only an attachment needs it, because its data may have the keyword that ends a stream.
     """
     is_attachment = b"/EmbeddedFile" in dictionary or b"%PDF-" in read(content, start, _KEYWORD_BYTES)
-    if is_attachment:
-        for length in lengths.candidates(dictionary):
-            if _is_end(content, start + length):
-                return start + length
-    return _find_end(content, start)
+    first_end = _find_end(content, start)
+    if not is_attachment:
+        return first_end
+    for length in lengths.candidates(dictionary):
+        if _is_end(content, start + length):
+            return start + length
+    # The length may be in an object stream. If the data has streams of its own, the attached PDF ends after them.
+    next_stream = _find_start(content, start)
+    if next_stream is None or next_stream.start > first_end:
+        return first_end
+    return _find_end(content, find(content, b"%%EOF", first_end) or first_end)
 
 
 def _is_end(content: BinaryIO, position: int) -> bool:

@@ -69,11 +69,11 @@ def with_thumbnail(form):
     return pdf(PROSE, b"/S Do", resources=b"/XObject<</S 3 0 R>>", page=b"/Thumb 4 0 R", objects=objects)
 
 
-def with_attachment(data, entries=b"/Type/EmbeddedFile", *, form=PACKED, is_length_first=False):
+def with_attachment(data, entries=b"/Type/EmbeddedFile", *, form=PACKED, is_length_first=False, length_form=b"%d"):
     """Prose, and a page that draws the stream `form`. An attachment before it has its length in another object."""
     length_number = 3 if is_length_first else 4
     attachment = b"<<%b/Length %d 0 R>>stream\n%b\nendstream" % (entries, length_number, data)
-    length = b"%d" % len(data)
+    length = length_form % len(data)
     objects = [length, attachment] if is_length_first else [attachment, length]
     return pdf(PROSE, b"/S Do", resources=b"/XObject<</S 5 0 R>>", objects=[*objects, stream(FORM + FLATE, form)])
 
@@ -125,6 +125,8 @@ ATTACHED = {
     "without a type": with_attachment(DAMAGED_ATTACHMENT, b""),
     "in stored blocks": with_attachment(zlib.compress(DAMAGED_ATTACHMENT, level=0), b"/Type/EmbeddedFile" + FLATE),
     "with wiped objects": with_attachment(wiped(LONG_PAGES, 6)),
+    # The search for lengths misses this form, as it misses one in an object stream.
+    "length out of sight": with_attachment(DAMAGED_ATTACHMENT, length_form=b"+%d"),
 }
 HARMLESS_ZEROS = {
     "in a stream": pdf(PROSE, objects=[stream(IMAGE, ZEROS)]),
