@@ -9,7 +9,7 @@ from typing import Final
 from domain.job.documents import PageCount
 from parsegate_local.estimates.layout import Layout, parse_number
 from parsegate_local.estimates.package import StreamedPackage, resolve
-from parsegate_local.estimates.text import decode, strip_inline_data
+from parsegate_local.estimates.text import decode, strip_inline_files
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
 
 POINTS_PER_PIXEL: Final = 0.75
@@ -51,7 +51,7 @@ def estimate_epub(package: StreamedPackage) -> PageCount:
 def lay_out_html(raw: bytes, layout: Layout) -> int:
     """Add a page's visible content to `layout`, and return the number of its table cells."""
     reader = _HtmlReader(layout)
-    reader.feed(strip_inline_data(decode(raw)))
+    reader.feed(strip_inline_files(decode(raw)))
     reader.close()
     return reader.cells
 

@@ -15,7 +15,13 @@ from parsegate_local.estimates.layout import EXTRA_HEADROOM, MAX_PAGE_CHARACTERS
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
 from parsegate_local.file_types.file_kind import detect_bomless_utf16, marked_encoding
 
-_INLINE_DATA: Final = re.compile(r"data:[\w/+.-]{0,100};base64,[A-Za-z0-9+/=%]*")
+# What precedes an address in src="...", url('...'), ![Logo](...) and [logo]: <...>
+_BEFORE_ADDRESS: Final = r"""(?P<before>(?:[=(]|\]:)\s{0,8}(?:["'<]|&quot;)?)"""
+_BASE64_DATA: Final = r"[\w/+.-]{0,100};base64,[A-Za-z0-9+/=%]*"
+# href="data:application/pdf;base64,JVBERi0x
+_INLINE_FILE: Final = re.compile(rf"{_BEFORE_ADDRESS}data:{_BASE64_DATA}")
+# ![Logo](data:image/png;base64,iVBORw0K. Converters write the second type for a picture whose format they do not know.
+_INLINE_PICTURE: Final = re.compile(rf"{_BEFORE_ADDRESS}data:(?=image/|application/octet-stream){_BASE64_DATA}")
 # <w:binData w:name="wordml://03000001.png">
 _WORD_PICTURE: Final = re.compile(r"<w:binData|<pkg:binaryData", re.IGNORECASE)
 _BASE64_LINES: Final = re.compile(r"[A-Za-z0-9+/]{60,}={0,2}\s*")
@@ -37,9 +43,14 @@ def decode(raw: bytes) -> str:
         return raw.decode("cp1252", errors="replace")
 
 
-def strip_inline_data(text: str) -> str:
-    """Remove embedded images and fonts: ``data:`` URLs and Word's XML parts."""
-    text = _INLINE_DATA.sub("", text)
+def strip_inline_files(markup: str) -> str:
+    """Remove the files that HTML embeds, such as pictures and fonts. A ``data:`` URL in its text stays."""
+    return _INLINE_FILE.sub(r"\g<before>", markup)
+
+
+def _strip_inline_pictures(text: str) -> str:
+    """Remove the pictures of Markdown, HTML and Word's XML."""
+    text = _INLINE_PICTURE.sub(r"\g<before>", text)
     return _BASE64_LINES.sub("", text) if _WORD_PICTURE.search(text) else text
 
 
@@ -47,7 +58,7 @@ def estimate_text(raw: bytes, *, counts_base64: bool, scale: float = 1.0) -> Pag
     """Estimate plain text, in which a form feed ends a page."""
     text = decode(raw)
     if not counts_base64:
-        text = strip_inline_data(text)
+        text = _strip_inline_pictures(text)
     layout = Layout(font=10.0)
     for page in text.removesuffix("\f").split("\f"):
         for line in page.splitlines():

@@ -191,6 +191,9 @@ def test_base64_counts_in_text_that_is_uploaded_as_its_source(name, content):
     quoted_json=json.dumps({"part": WORD_2003_XML}),
     invoice_xml=f'<?xml version="1.0"?><invoice><p>Paid</p><scan src="{INLINE_PHOTO}"/></invoice>',
     unnamed=f'<?xml version="1.0"?><scan src="{INLINE_PHOTO}"/>',
+    shown_html=f"<pre>{INLINE_PHOTO}</pre>",
+    attached_md=f"[Invoice]({INLINE_PHOTO.replace('image/jpeg', 'application/pdf')})",
+    code_md=f'```json\n{{"logo": "{INLINE_PHOTO}"}}\n```',
     word_txt=WORD_2003_XML,
     mail_doc=mail(attachment=PHOTO),
     mail_xls=mail(attachment=PHOTO),
@@ -203,6 +206,9 @@ def test_base64_counts_as_text(name, content):
 
 @cases(
     notes_md=f"![Boiler]({INLINE_PHOTO})",
+    reference_md=f"![][boiler]\n\n[boiler]: <{INLINE_PHOTO}>",
+    tag_md=f"<img src='{INLINE_PHOTO}'>",
+    styled_html=f'<p style="background: url({INLINE_PHOTO})">Boiler</p><img srcset="a.png 1x, {INLINE_PHOTO} 2x">',
     page_html=f'<img src="{INLINE_PHOTO}">',
     page_doc=f'<html><img src="{INLINE_PHOTO}"></html>',
     fragment_doc=f'<div><img src="{INLINE_PHOTO}"></div>',
