@@ -10,6 +10,8 @@ from domain.job.states import Provenance
 
 ENCODED_TEXT: Final = "encoded_text"
 """The kind of an encoded text's `PageCount`, and the reason on each page of its result."""
+CELL_BLOCK: Final = 1_000
+"""A spreadsheet's `PageCount` has one page for each block of this many non-empty cells."""
 UNVERIFIED_WARNING: Final = (
     "The pages were not verified, because PARSEGATE_VERIFY_PAGES is off. "
     "They may contain hidden or blacked-out text, and wrong characters."

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from domain.errors import RequestRejected
 from domain.job.coverage import inherited_pages, needed_pages
-from domain.job.documents import ENCODED_TEXT, PageCount
+from domain.job.documents import CELL_BLOCK, ENCODED_TEXT, PageCount
 from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.rows import JobRow
@@ -71,13 +71,21 @@ def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
                 f"target_pages selects no pages. The document's last page is {count.pages}.", reason="no_such_pages"
             )
         return PagePlan(estimated, estimated, estimated, terms.page_price)
-    wanted = requested_pages(terms.ranges) or count.pages + count.headroom
+    wanted = requested_pages(terms.ranges) or count.pages + count.headroom + _split_pages(count, terms)
     minimum = min(estimated + 1, wanted)
     wanted = max(minimum, min(wanted, PROVIDER_MAX_PAGES))
     if not count.sheets:
         return PagePlan(max(1, estimated), minimum, wanted, terms.page_price, is_estimate=True)
     total = count.sheets * terms.sheet_price + (count.pages - count.sheets) * terms.cells_price
     return PagePlan(max(1, estimated), minimum, wanted, total, count.pages, floor=Millicredits(total), is_estimate=True)
+
+
+def _split_pages(count: PageCount, terms: Terms) -> int:
+    """The most pages that splitting long sheets can add. Only their cells are counted, and each may be a row."""
+    if not count.sheets or terms.rows_per_page is None:
+        return 0
+    max_cells = (count.pages - count.sheets) * CELL_BLOCK
+    return max_cells // terms.rows_per_page
 
 
 def without_free_pages(whole: PagePlan, *, local: int, reused: int) -> PagePlan:

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from domain.job.options import OPTIONS_SCHEMA, check_options, check_tier
+from domain.job.options import OPTIONS_SCHEMA, check_options, check_tier, normalize_options
 from domain.job.page_ranges import billable_pages, count_target_pages, parse_target_pages, take_target_pages
 from domain.money.amounts import Millicredits, to_credits
 from domain.money.prices import LATEST_PRICES, LOWEST_SHEET_PRICE, Prices
@@ -69,6 +69,7 @@ class Terms:
         ranges: the submission's `page_ranges`.
         sheet_price, cells_price: millicredits per spreadsheet sheet, and per 1,000 non-empty cells.
         lowest_page_price, lowest_sheet_price: the least that the provider bills, which is what a saving counts.
+        rows_per_page: the rows below its header that a page of a sheet has, if the options split long sheets.
     """
 
     tier: str
@@ -78,6 +79,7 @@ class Terms:
     cells_price: Millicredits
     lowest_page_price: Millicredits
     lowest_sheet_price: Millicredits
+    rows_per_page: int | None = None
 
     def quote(self, pages: int) -> Quote:
         """Return the maximum cost of a document with `pages` pages."""
@@ -113,7 +115,17 @@ def pricing_terms(tier: str, options: Mapping[str, Any], prices: Prices) -> Term
         cells_price=page_price if prices.thousand_cells is None else prices.thousand_cells,
         lowest_page_price=Millicredits(min(tier_prices) + on_every_page),
         lowest_sheet_price=LOWEST_SHEET_PRICE if prices.sheet is None else prices.sheet,
+        rows_per_page=_rows_per_page(options),
     )
+
+
+def _rows_per_page(options: Mapping[str, Any]) -> int | None:
+    if "max_rows_per_table" not in (options.get("output_options") or {}):
+        return None
+    # Earlier releases stored this option unchecked.
+    normalized = normalize_options(options) or {}
+    max_rows: int | None = normalized.get("output_options", {}).get("max_rows_per_table")
+    return None if max_rows is None else max(1, max_rows - 1)
 
 
 def _reachable_prices(tier: str, processing: Mapping[str, Any], prices: Prices) -> list[Millicredits]:

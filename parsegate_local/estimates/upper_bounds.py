@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import BinaryIO, Final
 
-from domain.job.documents import ENCODED_TEXT, PageCount
+from domain.job.documents import CELL_BLOCK, ENCODED_TEXT, PageCount
 from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import FileKind, file_kind, file_size, file_suffix, reject_media
 
@@ -15,7 +15,6 @@ UNKNOWN_MAX_PAGES: Final = 1_000
 LIKELY_PAGE_BYTES: Final = 100_000
 LIKELY_MAX_PAGES: Final = 50
 """Its estimate assumes mostly images, because size alone is too weak a reason to reject a document."""
-CELL_BLOCK: Final = 1_000
 UNKNOWN_CELL_BYTES: Final = 4
 """Bytes per cell of a compressed workbook. Deliberately low, because a page limit may not cap a spreadsheet's bill."""
 

@@ -247,10 +247,11 @@ def test_the_newest_options_are_accepted(sdk: LlamaCloud, pdf: Path) -> None:
 
 def test_max_rows_per_table_splits_a_sheet_at_no_extra_cost(sdk: LlamaCloud, tmp_path: Path) -> None:
     workbook = openpyxl.Workbook()
-    for row in ("Name", "Ann", "Bob", "Cy"):
+    for row in ("Name", *(f"Member{number}" for number in range(41))):
         workbook.active.append([row])
     workbook.save(tmp_path / "names.xlsx")
     job = parse(sdk, upload(sdk, tmp_path / "names.xlsx"), output_options={"max_rows_per_table": 3})
     done = finished(sdk, job, ["text"])
-    assert [body_of(page.text).split() for page in done.text.pages] == [["Name", "Ann", "Bob"], ["Name", "Cy"]]
+    first, *others, last = (body_of(page.text).split() for page in done.text.pages)
+    assert (first, len(others), last) == (["Name", "Member0", "Member1"], 19, ["Name", "Member40"])
     assert credits_of(sdk, job) == 6

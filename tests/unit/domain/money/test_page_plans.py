@@ -40,6 +40,14 @@ def test_a_spreadsheet_reserves_its_whole_price_at_any_limit_and_rounds_up():
     assert plan.limit_within(52) == 10
 
 
+@pytest.mark.parametrize(("max_rows", "wanted"), [(101, 66), ("101", 66), (0, 5016), (None, 16), ("many", 16)])
+def test_a_split_of_long_sheets_adds_only_headroom(max_rows, wanted):
+    terms = pricing_terms("fast", {"output_options": {"max_rows_per_table": max_rows}}, PRICES)
+    plan = plan_pages(PageCount(8, True, "office", headroom=8, sheets=3), terms)
+    assert (plan.estimate, *limits(plan)) == (41, 9, wanted)
+    assert plan_pages(PageCount(4, True, "text", headroom=16), terms).wanted == 20
+
+
 @pytest.mark.parametrize(
     ("whole", "local", "reused", "paid"),
     [(COUNTED, 20, 30, 50), (COUNTED, 0, 0, 100), (ESTIMATED, 1, 0, 0), (ESTIMATED, 0, 4, 0), (ESTIMATED, 0, 3, 17)],
