@@ -20,8 +20,10 @@ _BEFORE_ADDRESS: Final = r"""(?P<before>(?:[=(]|\]:)\s{0,8}(?:["'<]|&quot;)?)"""
 _BASE64_DATA: Final = r"[\w/+.-]{0,100};base64,[A-Za-z0-9+/=%]*"
 # href="data:application/pdf;base64,JVBERi0x
 _INLINE_FILE: Final = re.compile(rf"{_BEFORE_ADDRESS}data:{_BASE64_DATA}")
-# ![Logo](data:image/png;base64,iVBORw0K. Converters write the second type for a picture whose format they do not know.
-_INLINE_PICTURE: Final = re.compile(rf"{_BEFORE_ADDRESS}data:(?=image/|application/octet-stream){_BASE64_DATA}")
+# image/png. Converters write the others, or none, for a picture whose format they do not know.
+_PICTURE_TYPE: Final = r"(?i:image/|img/|application/octet-stream|;)"
+# ![Logo](data:image/png;base64,iVBORw0K
+_INLINE_PICTURE: Final = re.compile(rf"{_BEFORE_ADDRESS}data:(?={_PICTURE_TYPE}){_BASE64_DATA}")
 # <w:binData w:name="wordml://03000001.png">
 _WORD_PICTURE: Final = re.compile(r"<w:binData|<pkg:binaryData", re.IGNORECASE)
 _BASE64_LINES: Final = re.compile(r"[A-Za-z0-9+/]{60,}={0,2}\s*")

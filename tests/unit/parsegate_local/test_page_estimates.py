@@ -207,6 +207,8 @@ def test_base64_counts_as_text(name, content):
 @cases(
     notes_md=f"![Boiler]({INLINE_PHOTO})",
     reference_md=f"![][boiler]\n\n[boiler]: <{INLINE_PHOTO}>",
+    untyped_md=f"![Boiler]({INLINE_PHOTO.replace('image/jpeg', '')})",
+    capitals_md=f"![Boiler]({INLINE_PHOTO.replace('image/jpeg', 'Image/JPEG')})",
     tag_md=f"<img src='{INLINE_PHOTO}'>",
     styled_html=f'<p style="background: url({INLINE_PHOTO})">Boiler</p><img srcset="a.png 1x, {INLINE_PHOTO} 2x">',
     page_html=f'<img src="{INLINE_PHOTO}">',
