@@ -9,6 +9,7 @@ from pathlib import PurePosixPath
 from typing import Final, TypeVar
 
 from domain.errors import NotFound
+from domain.job.coverage import is_spreadsheet
 from domain.job.document_extensions import has_document_extension
 from gateway.http.threads import run_in
 from models.jobs.redo import find_fallback_jobs
@@ -54,8 +55,8 @@ def _is_never_uploaded(store: Store, job: Job) -> bool:
     """Whether a job's file is a private key or encoded text. Jobs record only the second, and only since 0.12.0."""
     if not job.pages_guessed:
         return False  # a PDF or an image
-    if job.page_count is not None and job.page_count.get("kind") == "office":
-        return False  # The kind comes from the content, so a key or MHTML with an Office name has another.
+    if _is_word_or_slides(job):
+        return False
     name = _without_added_extension(job.document.filename)
     may_be_key = job.document.counted_bytes <= MAX_KEY_FILE_BYTES
     if not may_be_key and not may_name_encoded_text(name):
@@ -67,6 +68,12 @@ def _is_never_uploaded(store: Store, job: Job) -> bool:
             return detect_private_key(content) or detect_encoded_text(content, name)
     except NotFound:
         return False  # Its redo reports that, at no cost.
+
+
+def _is_word_or_slides(job: Job) -> bool:
+    """Whether counting found such content. A spreadsheet is not enough, because a text can count as one by its name."""
+    is_office = job.page_count is not None and job.page_count.get("kind") == "office"
+    return is_office and not is_spreadsheet(job)
 
 
 def _is_large_binary_file(store: Store, job: Job) -> bool:

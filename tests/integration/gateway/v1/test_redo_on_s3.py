@@ -106,7 +106,7 @@ def test_a_file_that_was_counted_as_an_office_document_is_not_read(gateway, monk
 
 
 @pytest.mark.parametrize("name", ["a.doc", "a.docx", "a.xls", "a.xlsx", "a.pptx", "a.odt", "a.rtf"])
-@pytest.mark.parametrize("key", [pem().encode(), DER_KEY], ids=["PEM", "DER"])
+@pytest.mark.parametrize("key", [pem().encode(), DER_KEY, f"<table>\n{pem()}".encode()], ids=["PEM", "DER", "markup"])
 def test_a_key_with_the_name_of_an_office_file_is_left_out(gateway, name, key):
     parsed_locally(gateway, name, key, page_count=asdict(gateway.dependencies.parsers.count(BytesIO(key), name)))
 
