@@ -165,7 +165,8 @@ def test_empty_listing_within_doubt_period_does_not_resolve_doubt(world: World) 
 def test_a_job_that_is_made_five_seconds_after_its_504_is_paid_once(tmp_path: Path) -> None:
     slow = serve(SimulatorSettings(latency_s=0.01, late_create_s=5))
     try:
-        with state_of("sqlite", tmp_path), world_of(slow, tmp_path) as world:
+        # The tests' usual time in doubt is five seconds too, and would race with the late job.
+        with state_of("sqlite", tmp_path), world_of(slow, tmp_path, PARSEGATE_DOUBT_SECONDS="60") as world:
             world.faults(create_504_late_job=1.0)
             job = world.run_until(world.submit_file(copy_sample(world)), JobState.IN_DOUBT)
             world.faults(create_504_late_job=0.0)
