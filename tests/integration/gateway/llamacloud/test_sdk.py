@@ -348,9 +348,16 @@ def test_webhook_secrets_and_headers_are_not_stored_in_plaintext(
     assert header.encode() not in kept
 
 
-def test_cancel_stops_only_unfinished_jobs(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
+def start_stuck_job(sdk: LlamaCloud, provider: Provider, pdf: Path) -> str:
+    """Wait until the provider has it. A create call that is still under way would be counted in the next test."""
     provider.faults(job_stuck=1)
     job = parse(sdk, upload(sdk, pdf), disable_cache=True)
+    until(lambda: provider.stats()["jobs_created"], "the job at the provider")
+    return job
+
+
+def test_cancel_stops_only_unfinished_jobs(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
+    job = start_stuck_job(sdk, provider, pdf)
     assert sdk.parsing.cancel(job).status == "CANCELLED"
     with pytest.raises(llama_cloud.BadRequestError, match="terminal state"):
         sdk.parsing.cancel(job)
@@ -360,8 +367,7 @@ def test_cancel_stops_only_unfinished_jobs(sdk: LlamaCloud, provider: Provider, 
 
 
 def test_only_finished_jobs_can_be_deleted(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
-    provider.faults(job_stuck=1)
-    job = parse(sdk, upload(sdk, pdf), disable_cache=True)
+    job = start_stuck_job(sdk, provider, pdf)
     with pytest.raises(llama_cloud.BadRequestError, match="terminal state"):
         sdk.parsing.delete(job)
     sdk.parsing.cancel(job)
