@@ -46,9 +46,9 @@ def as_released():
 
 
 def long_text():
-    """Write a Markdown file of eight pages. It is estimated at fewer, because its estimate skips embedded data."""
+    """Write a Markdown file of eight pages. It is estimated at fewer, because its estimate skips inline pictures."""
     Path("in").mkdir()
-    pages = [f"data:image/png;base64,{uuid4().hex * 80}" for _ in range(8)]
+    pages = [f"![](data:image/png;base64,{uuid4().hex * 80})" for _ in range(8)]
     Path("in/a.md").write_text("\n".join([*pages, "The end"]))
 
 
