@@ -185,7 +185,7 @@ def describe_error(error: ParsegateError) -> str:
             "'parsegate token create', or unset it in the directory where 'parsegate up' runs."
         )
     if _is_server_slow(error):
-        return "Parsegate accepted the connection, but did not respond in time. It may still do the work."
+        return f"{error} A server is running there, but did not respond in time. It may still do the work."
     if is_server_down(error):
         return f"{error} Start it with 'parsegate up', or set PARSEGATE_URL."
     return str(error)
