@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from typing import Final
-from urllib.parse import parse_qs, quote, urlsplit
+from urllib.parse import parse_qs, quote, unquote, urlsplit
 
 from domain.errors import BadSetting, StoreRefused, StoreUnavailable
 
@@ -74,7 +74,7 @@ def display_address(url: str) -> str:
     """Return a server's address or a SQLite path for display, without credentials or options."""
     scheme, _, rest = url.partition("://")
     address = re.split(r"[?#]", rest, maxsplit=1)[0]
-    return address.removeprefix("/") if scheme == "sqlite" else address.rpartition("@")[2]
+    return unquote(address.removeprefix("/")) if scheme == "sqlite" else address.rpartition("@")[2]
 
 
 def describe_root_cause(error: BaseException | None) -> str:

@@ -37,6 +37,11 @@ PRIVATE_FILES: Final = (SECRET_KEY_FILE, TOKEN_FILE, URL_FILE, LOCK_FILE)
 """Files that a submission may not use as its source, although the data directory is a source root."""
 
 
+def moved_note(database_file: Path) -> Path:
+    """The file that says where an imported database went. It outlasts the database and its mark."""
+    return Path(f"{database_file}-moved")
+
+
 def read_dotenv(path: Path, *, keeps_home: bool = False) -> dict[str, str]:
     """Return the non-empty values in a ``.env`` file. A missing file counts as empty.
 

@@ -13,11 +13,18 @@ SIMULATED_SINCE_FILE: Final = "simulated-since"
 """Earlier releases wrote it when a server started with `--simulator`, and deleted it when one started without."""
 MAX_SCHEMA_BYTES: Final = 63
 _SCHEMA_SUFFIX: Final = "_trial"
+_SPECIAL_IN_URL: Final = re.compile(r"[%#?\t\r\n]")
+"""What `sqlite_path` would decode, cut at or drop. Encoding more would corrupt a name that is not valid UTF-8."""
 
 
 def sqlite_path(url: str) -> Path:
     """Return the file of a ``sqlite:`` URL."""
     return Path(unquote(urlsplit(url).path)[1:])
+
+
+def sqlite_url(file: Path) -> str:
+    """Return the ``sqlite:`` URL of a file."""
+    return "sqlite:///" + _SPECIAL_IN_URL.sub(lambda match: quote(match[0]), str(file))
 
 
 def trial_file(live_file: Path) -> Path:
@@ -27,7 +34,7 @@ def trial_file(live_file: Path) -> Path:
 
 def trial_sqlite_url(live_url: str) -> str:
     """Return the URL of `trial_file`."""
-    return f"sqlite:///{quote(str(trial_file(sqlite_path(live_url))))}"
+    return sqlite_url(trial_file(sqlite_path(live_url)))
 
 
 def trial_schema(live_schema: str) -> str:

@@ -10,9 +10,10 @@ from random import Random
 from typing import Final, TypeVar
 
 from domain.backoff import backoff_s
+from domain.config.default_database import default_database
 from domain.config.servers import display_address
-from domain.config.sources import DATABASE_FILE, STORE_FOLDER
-from domain.config.trial_locations import trial_store_url
+from domain.config.sources import STORE_FOLDER
+from domain.config.trial_locations import sqlite_url, trial_store_url
 from domain.errors import BadSetting, Misconfigured, StoreRefused, StoreUnavailable
 from domain.money.amounts import ZERO, from_usd
 from domain.settings import Mode, Settings, setting_names
@@ -42,7 +43,7 @@ def database_url(settings: Settings) -> str:
     """Return the database's URL, by default SQLite in the data directory."""
     if settings.database_url is not None:
         return settings.database_url.get_secret_value()
-    return f"sqlite:///{settings.data_dir.absolute() / DATABASE_FILE}"
+    return sqlite_url(default_database(settings.data_dir))
 
 
 _HINTS: Final = {

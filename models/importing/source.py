@@ -7,13 +7,12 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Final
-from urllib.parse import quote
 
 from peewee import DatabaseError
 from pydantic import SecretStr
 
 from domain.config.sources import DATABASE_FILE, STORE_FOLDER
-from domain.config.trial_locations import trial_file
+from domain.config.trial_locations import sqlite_url, trial_file
 from domain.settings import Settings
 from models.admin.runtime_settings import instance_id
 from models.db.database import close_connection, database, open_database, server_now, transaction
@@ -42,7 +41,7 @@ class Source:
         self.file = self.folder / DATABASE_FILE
         self.trial_file = trial_file(self.file)
         self.store = self.folder / STORE_FOLDER
-        self._url = f"sqlite:///{quote(str(self.file))}"
+        self._url = sqlite_url(self.file)
 
     @contextmanager
     def opened(self) -> Iterator[None]:

@@ -18,13 +18,14 @@ from urllib.parse import unquote, urlsplit
 import httpx
 
 from domain.clock import boot_seconds
-from domain.config.sources import PRIVATE_FILES, SECRET_KEY_FILE, TOKEN_FILE
-from domain.config.trial_locations import TRIAL_FOLDER, trial_file
+from domain.config.sources import DATABASE_FILE, PRIVATE_FILES, SECRET_KEY_FILE, TOKEN_FILE
+from domain.config.trial_locations import TRIAL_FOLDER, sqlite_path, trial_file
 from domain.errors import RequestRejected, SourceUnavailable
 from domain.settings import Settings
 from domain.system import real_path_of
 from domain.wire.charsets import stated_charset
 from domain.wire.compression import stated_compression
+from models.db.startup import database_url
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import CHUNK_BYTES, FILES, STAGING
 from models.storage.web_pages import HEAD_BYTES, reject_web_page
@@ -196,9 +197,9 @@ def _secret_paths(settings: Settings) -> Sequence[Path]:
     # Interrupted writes and backup copies of a secret have an extra suffix.
     copies = [path for name in (SECRET_KEY_FILE, TOKEN_FILE) for path in folder.glob(f"{name}.*")]
     private = [*(folder / name for name in PRIVATE_FILES), *copies]
-    url = "" if settings.database_url is None else settings.database_url.get_secret_value()
-    database_path = unquote(urlsplit(url).path)[1:] if url.startswith("sqlite:") else ""
-    live_files = [Path(path) for path in (folder / "parsegate.db", database_path) if path]
+    live_files = [folder / DATABASE_FILE]
+    if (url := database_url(settings)).startswith("sqlite:"):
+        live_files.append(sqlite_path(url))
     # SQLite keeps its auxiliary files next to the target of a symlink.
     databases = [os.path.realpath(path) for live in live_files for path in (live, trial_file(live))]
     database_files = [Path(f"{path}{suffix}") for path in databases for suffix in ("", "-wal", "-shm", "-journal")]

@@ -28,7 +28,7 @@ def print_result(result: _Result, print_text: Callable[[_Result], None], *, as_j
 
 
 def print_location_warnings(settings: Settings) -> None:
-    """Say on standard error if an earlier release's data is used instead of the home directory."""
+    """Say on standard error if data is in use that an earlier release stored in the wrong place."""
     for warning in settings.location_warnings:
         click.echo(f"warning: {warning}", err=True)
 

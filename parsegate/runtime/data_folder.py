@@ -13,7 +13,7 @@ from typing import Final, TextIO
 
 from pydantic import SecretStr
 
-from domain.config.sources import DATABASE_FILE, LOCK_FILE, PRIVATE_FILES, SECRET_KEY_FILE, STORE_FOLDER
+from domain.config.sources import DATABASE_FILE, LOCK_FILE, PRIVATE_FILES, SECRET_KEY_FILE, STORE_FOLDER, moved_note
 from domain.config.trial_locations import SIMULATED_SINCE_FILE, sqlite_path, trial_file
 from domain.errors import BadSetting, StoreUnavailable
 from domain.settings import Settings
@@ -78,11 +78,6 @@ def database_exists(url: str) -> bool:
         return not url.startswith("sqlite:") or sqlite_path(url).exists()
     except OSError as error:
         raise BadSetting(f"Cannot open the database {sqlite_path(url)}: {error.strerror}.") from None
-
-
-def moved_note(database_file: Path) -> Path:
-    """The file that says where an imported database went. It outlasts the database and its mark."""
-    return Path(f"{database_file}-moved")
 
 
 def check_not_moved(url: str) -> None:

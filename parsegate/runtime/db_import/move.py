@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, replace
 from uuid import uuid4
 
-from domain.config.sources import URL_FILE
+from domain.config.sources import URL_FILE, moved_note
 from domain.errors import ParsegateError
 from models.db.moved import MovedMark, read_moved_mark, write_moved_mark
 from models.importing import target
@@ -22,7 +22,7 @@ from models.importing.rows import RowCopy
 from models.importing.target import Claim
 from models.migrations import migrate
 from models.storage.mark import describe_store, record_mark, write_new_mark
-from parsegate.runtime.data_folder import moved_note, write_private
+from parsegate.runtime.data_folder import write_private
 from parsegate.runtime.db_import.admin_token import carry_over_admin_token
 from parsegate.runtime.db_import.keys import copy_secret_key
 from parsegate.runtime.db_import.plan import Plan, check_target, check_target_is_stopped

@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from domain.config.default_database import describe_earlier_database
 from domain.config.servers import display_address
 from domain.errors import StoreUnavailable
 from domain.settings import Settings
@@ -72,6 +73,8 @@ def planned_import(folder: Path, settings: Settings) -> Iterator[Plan]:
 
 
 def _check_folder(source: Source) -> None:
+    if (advice := describe_earlier_database(source.folder)) is not None:
+        raise CannotImport(f"{advice}\nThen repeat the import.")
     if not source.file.is_file():
         raise CannotImport(f"{source.folder} has no live data: there is no {source.file.name} in it.")
     if not os.access(source.file, os.W_OK):

@@ -1,14 +1,12 @@
 """The commands with ``~`` in `PARSEGATE_DATA_DIR`."""
 
 import json
-import subprocess
 from pathlib import Path
 
-import httpx
 import pytest
 
-from tests.support.commands.parse import PARSEGATE, at_noon, job_states, parse, pdf, real
-from tests.support.system.processes import Program, environment_without_settings
+from tests.support.commands.parse import at_noon, job_states, jobs_created, parse, pdf, real, run
+from tests.support.system.processes import Program
 
 pytestmark = pytest.mark.slow
 
@@ -17,17 +15,6 @@ pytestmark = pytest.mark.slow
 def settings(simulator, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     return real(simulator) | at_noon() | {"HOME": str(tmp_path / "home"), "PARSEGATE_REUSE_SECONDS": ""}
-
-
-def jobs_created(simulator):
-    return httpx.get(f"{simulator.base_url}/_sim/stats").json()["jobs_created"]
-
-
-def run(settings, *arguments):
-    environment = environment_without_settings() | settings
-    return subprocess.run(
-        [PARSEGATE, *arguments], env=environment, capture_output=True, text=True, timeout=120, check=False
-    )
 
 
 def test_two_working_directories_share_one_ledger(simulator, settings, tmp_path, monkeypatch):

@@ -8,6 +8,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from uuid import uuid4
 
+import httpx
+
 from tests.support.provider.simulator_control import API_KEY, make_pdf
 from tests.support.system.processes import environment_without_settings
 
@@ -34,6 +36,18 @@ def parse(*arguments, environment=None, status=0, stdin=b""):
     )
     assert done.returncode == status, done.stdout.decode()
     return done.stdout.decode()
+
+
+def run(settings, *arguments):
+    """Run any command, whatever its status, and keep its two streams apart."""
+    environment = environment_without_settings() | settings
+    return subprocess.run(
+        [PARSEGATE, *arguments], env=environment, capture_output=True, text=True, timeout=120, check=False
+    )
+
+
+def jobs_created(simulator):
+    return httpx.get(f"{simulator.base_url}/_sim/stats").json()["jobs_created"]
 
 
 def job_states(data_dir="parsegate-data"):

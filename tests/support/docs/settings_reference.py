@@ -26,26 +26,38 @@ or an unreadable `.env` stops every command with an error.
 AFTER: Final = """
 ## The home directory
 
-A leading `~`, `$HOME` or `${HOME}` means the home directory in these settings, with or without quotes:
+A leading `~`, `$HOME` or `${HOME}` means the home directory in these settings and in a SQLite URL, with or without quotes:
 
 ```bash
 PARSEGATE_DATA_DIR=~/parsegate-data
 PARSEGATE_RESULTS_URL=file://$HOME/results
-PARSEGATE_DATABASE_URL=sqlite:///~/parsegate.db
 ```
+
+To use one ledger from several working directories, share the data directory. A database without its store pays again.
 
 If `HOME` is empty or unset, the user's entry in the password database gives the directory.
 
-### Data of earlier releases
+## Data of earlier releases
 
-Releases up to 0.13.1 made a folder named `~` or `$HOME` in each working directory, each with its own budget.
-Data in such a folder stays in use from that working directory, even if the home directory has data too, so that its
-pages are not paid for again. `parse`, `compare`, `up` and `doctor` then print a warning with its absolute path.
+`parse`, `compare`, `up` and `doctor` warn of data in these places. It stays in use, so that its pages are not paid for again.
+
+### A folder named `~` or `$HOME`
+
+Releases up to 0.13.1 made one in each working directory, each with its own budget. It is used from there even if the
+home directory has data too.
 
 **Set each variable that the warning names.** To share one budget among several such folders, choose one and use
 its path everywhere. The others' spending and paid pages do not count there, so let their jobs finish first.
 
 **Leave the folder where it is.** In a shell, `~` and `$HOME` name your real home directory.
+
+### A database outside its folder
+
+With `#`, `?` or `%20` in the data directory's path, releases up to 0.13.2 put the database elsewhere. `Case #1` and
+`Case #2` shared a file named `Case ` beside them, which a backup of either folder lacks.
+
+Let the jobs of all those folders finish, stop Parsegate, and **run the warning's `sqlite3` command** for each folder.
+Leave the earlier file where it is.
 """
 UNSET: Final = " Unset: "
 """What begins the last sentence about a setting whose default is no value."""

@@ -1,0 +1,114 @@
+"""Which database a data directory uses if none is configured."""
+
+import os
+import shlex
+import sqlite3
+import subprocess
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from domain.config.servers import display_address
+from domain.config.trial_locations import sqlite_path, trial_file, trial_sqlite_url
+from domain.settings import read_settings
+from models.db.startup import database_url
+
+EARLIER_PLACES = {
+    "Case #1": "Case ",
+    "What now?": "What now",
+    "My%20Docs": "My Docs/data/parsegate.db",
+    'Ann\'s $HOME `id` "x" \\ ! #1': 'Ann\'s $HOME `id` "x" \\ ! ',
+    "Ann's #1": "Ann's ",
+}
+
+
+def settings_of(folder, **more):
+    return read_settings({"PARSEGATE_DATA_DIR": str(folder), **more}, dotenv=None)
+
+
+def database_of(folder):
+    return sqlite_path(database_url(settings_of(folder)))
+
+
+def create(path):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.touch()
+    return path
+
+
+@pytest.mark.parametrize("name", [*EARLIER_PLACES, "Invoices [2026]", "100%", "a\tb", os.fsdecode(b"caf\xe9 #1")])
+def test_the_database_is_in_the_data_directory(tmp_path, name):
+    own = tmp_path / name / "parsegate.db"
+    url = database_url(settings_of(own.parent))
+
+    assert sqlite_path(url) == own
+    assert sqlite_path(trial_sqlite_url(url)) == trial_file(own)
+    assert display_address(url) == str(own)
+
+
+def test_an_explicit_url_keeps_its_meaning(tmp_path):
+    create(tmp_path / "Case ")
+    create(tmp_path / "Case #1/url")
+    settings = settings_of(tmp_path / "Case #1", PARSEGATE_DATABASE_URL="sqlite:///My%20Docs/a.db?mode=rw")
+
+    assert (sqlite_path(database_url(settings)), settings.location_warnings) == (Path("My Docs/a.db"), ())
+
+
+@pytest.mark.parametrize(("name", "place"), EARLIER_PLACES.items())
+def test_a_folder_that_was_served_keeps_the_earlier_database(tmp_path, name, place):
+    earlier = create(tmp_path / place)
+    folder = create(tmp_path / name / "data/url").parent
+
+    assert database_of(folder) == earlier
+    assert len(settings_of(folder).location_warnings) == 1
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        pytest.param(["Case "], id="a new folder"),
+        pytest.param(["Case #1/url"], id="no earlier database"),
+        pytest.param(["Case /notes.txt", "Case #1/url"], id="a folder at the earlier path"),
+        pytest.param(["Case ", "Case #1/url", "Case #1/parsegate.db"], id="its own database"),
+        pytest.param(["Case ", "Case #1/url", "Case #1/parsegate.db-moved"], id="imported"),
+    ],
+)
+def test_every_other_folder_uses_its_own_database_without_a_warning(tmp_path, files):
+    for name in files:
+        create(tmp_path / name)
+
+    assert database_of(tmp_path / "Case #1") == tmp_path / "Case #1/parsegate.db"
+    assert settings_of(tmp_path / "Case #1").location_warnings == ()
+
+
+def advised_commands(folder):
+    [warning] = settings_of(folder).location_warnings
+    return [line.strip() for line in warning.splitlines()[1:]]
+
+
+def test_the_trial_is_copied_too_if_there_is_one(tmp_path):
+    earlier = create(tmp_path / "Case ")
+    folder = create(tmp_path / "Case #1/url").parent
+    assert len(advised_commands(folder)) == 1
+
+    create(trial_file(earlier))
+
+    assert [shlex.split(command)[-2:] for command in advised_commands(folder)] == [
+        [str(earlier), f"VACUUM INTO '{folder}/parsegate.db'"],
+        [str(trial_file(earlier)), f"VACUUM INTO '{folder}/parsegate.trial.db'"],
+    ]
+
+
+@pytest.mark.tier("full")
+@pytest.mark.parametrize(("name", "place"), EARLIER_PLACES.items())
+def test_the_advised_command_copies_the_database_with_its_log(tmp_path, name, place):
+    folder = create(tmp_path / name / "data/url").parent
+    with closing(sqlite3.connect(create(tmp_path / place))) as earlier:
+        earlier.executescript("PRAGMA journal_mode = wal; CREATE TABLE paid (page); INSERT INTO paid VALUES (7);")
+        [command] = advised_commands(folder)
+        subprocess.run(["bash", "-c", command], check=True)
+
+    assert (database_of(folder), settings_of(folder).location_warnings) == (folder / "parsegate.db", ())
+    with closing(sqlite3.connect(database_of(folder))) as own:
+        assert own.execute("SELECT page FROM paid").fetchall() == [(7,)]
