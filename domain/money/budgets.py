@@ -22,6 +22,9 @@ from domain.ids import DEFAULT_TENANT, ID_RULE, NO_USER, CallerId, internal_id, 
 from domain.money.amounts import Millicredits, parse_amount_or_unlimited
 from domain.spelling import canonical_name
 
+CHANGED_BY_SETTING: Final = "setting"
+"""The `changed_by` value of a limit that comes from the settings."""
+
 
 class BudgetScope(StrEnum):
     """What a budget applies to: all spending, a tenant, a user, a token, or each user who has no limit of their own."""

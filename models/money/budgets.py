@@ -15,6 +15,7 @@ from domain.clock import format_utc
 from domain.errors import NotFound, RequestRejected
 from domain.money.amounts import ZERO, Millicredits, to_credits
 from domain.money.budgets import (
+    CHANGED_BY_SETTING,
     GLOBAL_DAY,
     BudgetKey,
     BudgetScope,
@@ -34,9 +35,6 @@ from models.money.budget_rows import find_budgets, store_inherited
 from models.money.ledger import lock_exclusively, open_window
 from models.service_tables import Token
 from models.tables import Budget, BudgetWindow, Document, Job
-
-CHANGED_BY_SETTING: Final = "setting"
-"""The `changed_by` value of a limit that comes from the settings."""
 
 _SCOPES_OF_USERS: Final = frozenset({BudgetScope.USER, BudgetScope.EACH_USER})
 

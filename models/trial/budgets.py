@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from peewee import SQL, Database
 
 from domain.money.amounts import to_credits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, parse_budget_key
+from domain.money.budgets import CHANGED_BY_SETTING, GLOBAL_DAY, BudgetKey, BudgetScope, parse_budget_key
 from domain.settings import Settings
 from models.db.database import database, reading
 from models.db.startup import database_url
-from models.money.budgets import CHANGED_BY_SETTING, is_placeholder
+from models.money.budgets import is_placeholder
 from models.tables import Budget
 from models.trial.databases import Databases
 from models.trial.open_data import is_trial

@@ -119,6 +119,7 @@ def compare(
                     steps.plan, settings, manifest, console, excluded, simulator=simulator, dry_run=dry_run
                 )
                 run = stack.enter_context(planning)
+                run.note_ignored_settings(fields, is_routed=False)
                 prices = steps.show_price(run.server, run.earlier.prices())
                 if not dry_run and output is not None:
                     run.start_work()
@@ -156,7 +157,7 @@ def _is_report(path: Path) -> bool:
 def _check_server(server: Server, fields: Mapping[str, Any], *, dry_run: bool) -> None:
     if server.origin == Origin.LOCAL_PARSER and not dry_run:
         raise BadSetting(
-            "The server is in local mode, so the local parser would be compared with itself. "
+            "In local mode, the local parser would be compared with itself. "
             "Set LLAMA_CLOUD_API_KEY and the mode real or hybrid, or try the command with --simulator."
         )
     check_fields(server.client, fields)

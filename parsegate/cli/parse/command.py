@@ -28,7 +28,7 @@ from parsegate.cli.parse.paid_results import discard_replaced, set_aside
 from parsegate.cli.parse.plan import Plan, Planner, Version, read_inputs
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.printing import check_single, output_folder, print_result
-from parsegate.cli.parse.quote import check_fields, quote_lines
+from parsegate.cli.parse.quote import check_fields, is_routed, quote_lines
 from parsegate.cli.parse.renewal import RENEWAL_WARNINGS
 from parsegate.cli.parse.report import TRUNCATED_SOURCE_WARNING, Report
 from parsegate.cli.parse.server import Server
@@ -102,8 +102,6 @@ def parse(
         check_single(len(set(paths)), "inputs")
         check_single(len(formats), "formats")
     run_mode = None if mode is None else MODES[mode]
-    if run_mode is not None:
-        fields = {**fields, "mode": run_mode.value}
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         with output_folder(output) as folder, open_manifest(folder, report.note) as manifest:
@@ -163,6 +161,8 @@ class _Steps:
 
     def plan(self, server: Server, earlier: EarlierJobs) -> Plan:
         """Protect the local-only inputs, and decide for every input."""
+        if server.run_mode is not None:
+            self.fields = {**self.fields, "mode": server.run_mode.value}
         self.local_only.protect_earlier_jobs(server)
         self.sample = check_fields(server.client, self.fields)
         self.local_only.ask_server(server)
@@ -183,6 +183,7 @@ class _Steps:
 
     def show_price(self, run: PlannedRun) -> None:
         """Show the price of the plan, and of the earlier jobs that go on."""
+        run.note_ignored_settings(self.fields, is_routed=is_routed(self.sample))
         with self.report.progress("Pricing"):
             continued = run.earlier.prices()
         lines = list(
@@ -224,8 +225,8 @@ class _Steps:
 
     def _jobs(self, server: Server) -> Jobs:
         writer = Writer(self.manifest, server.client, self.formats, with_files=not self.report.is_printed)
-        is_routed = "local_pages" in self.sample
-        return Jobs(server, self.manifest, writer, self.fields, retry_all=self.retry_all, is_routed=is_routed)
+        routed = is_routed(self.sample)
+        return Jobs(server, self.manifest, writer, self.fields, retry_all=self.retry_all, is_routed=routed)
 
     def _forget_simulated_jobs(self) -> None:
         """Make a live run replace the simulator's results, even if it has only the local parser."""

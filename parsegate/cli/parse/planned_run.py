@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from typing import Any
 
 from domain.job.states import UNSENT, JobState
 from domain.money.amounts import from_credits
@@ -14,6 +15,7 @@ from parsegate.cli.parse.actions import Action
 from parsegate.cli.parse.cancelling import unfinished_jobs
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.expired_documents import PRICE_MAY_RISE, find_needed_documents, has_expired
+from parsegate.cli.parse.joined_server import describe_higher_budget, describe_missing_routing
 from parsegate.cli.parse.manifest import Manifest, Origin
 from parsegate.cli.parse.plan import Plan
 from parsegate.cli.parse.records import Job
@@ -77,6 +79,20 @@ class PlannedRun:
     _settings: Settings
     _report: Report
     _servers: contextlib.ExitStack
+
+    def note_ignored_settings(self, fields: Mapping[str, Any], *, is_routed: bool) -> None:
+        """Before a paid run on a joined server, name the command's settings that would have kept the bill lower."""
+        if not self.server.is_joined or not self._may_pay:
+            return
+        if (budget := describe_higher_budget(self.server.client, self._settings)) is not None:
+            self._report.note(budget)
+        if (routing := describe_missing_routing(self._settings, fields, is_routed=is_routed)) is not None:
+            self._report.note(routing)
+
+    @property
+    def _may_pay(self) -> bool:
+        actions = {decision.action for task, decision in self.plan.decisions.items() if not task.is_local_only}
+        return self.server.origin != Origin.LOCAL_PARSER and bool(actions & {Action.SUBMIT, Action.RETRY})
 
     def start_work(self) -> None:
         """Start the workers of the command's own server. This may replace `server`."""

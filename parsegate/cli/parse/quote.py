@@ -185,7 +185,7 @@ def assumed_bill_lines(earlier: Sequence[JobPrice], usd_per_credit: Decimal) -> 
         )
 
 
-def _is_routed(sample: Mapping[str, Any]) -> bool:
+def is_routed(sample: Mapping[str, Any]) -> bool:
     """Whether routing is in effect, by a flag or by the server's setting. `sample` is from `check_fields`."""
     return "local_pages" in sample
 
@@ -198,7 +198,7 @@ def _reuses_pages(sample: Mapping[str, Any]) -> bool:
 def _price(
     client: Client, files: Quotes, fields: Mapping[str, Any], sample: Mapping[str, Any], *, dry_run: bool
 ) -> Price:
-    if dry_run and _is_routed(sample):
+    if dry_run and is_routed(sample):
         prices = server_prices(client, read_settings(), sample["tier"])
         return price_with_routing(
             files, sample["tier"], fields.get("options", {}), prices, reuses_pages=_reuses_pages(sample)
@@ -215,7 +215,7 @@ def _earlier_usd(earlier: Sequence[JobPrice], sample: Mapping[str, Any]) -> Deci
 
 
 def _describe_earlier_usd(earlier: Sequence[JobPrice], sample: Mapping[str, Any]) -> str:
-    return format_usd(_earlier_usd(earlier, sample)) + (" without routing" if _is_routed(sample) else "")
+    return format_usd(_earlier_usd(earlier, sample)) + (" without routing" if is_routed(sample) else "")
 
 
 def _describe_price(
@@ -226,7 +226,7 @@ def _describe_price(
     is_upper_bound &= price.local_pages is None and all(job.is_upper_bound for job in earlier)
     pages = f"{'about' if has_guessed_pages else 'up to'} {count(price.pages, 'page')}"
     amount = f"{'at most' if is_upper_bound else 'about'} {format_usd(price.usd + _earlier_usd(earlier, sample))}"
-    if _is_routed(sample) and price.local_pages is None:
+    if is_routed(sample) and price.local_pages is None:
         amount += " without routing"
     line = f"Quote: {count(len(files), 'document')}, {pages} on {sample['tier']}, {amount}."
     if earlier:
@@ -252,7 +252,7 @@ def _saving_lines(price: Price, files: Quotes, fields: Mapping[str, Any], sample
         )
         yield f"{' and '.join(parts).capitalize()}, which saves {saving}.{caveat}"
     yield from price.notes
-    if not _is_routed(sample):
+    if not is_routed(sample):
         return
     if (option := provider_option(fields.get("options", {}))) is not None:
         yield f"Routing is off because only the provider can honour the option {option!r}."
@@ -272,7 +272,7 @@ def _budget_forecast(
         if price.local_pages_by_file is not None:
             counts[-1]["local_pages"] = price.local_pages_by_file.get(item, 0)
     quote = price_counts(client, counts, without_page_selection(fields))
-    may_keep_pages = _is_routed(sample) and provider_option(fields.get("options", {})) is None
+    may_keep_pages = is_routed(sample) and provider_option(fields.get("options", {})) is None
     if not may_keep_pages or price.local_pages_by_file is not None:
         yield from budget_lines(quote)
         return

@@ -25,6 +25,7 @@ from domain.settings import Mode, Settings
 from domain.telemetry.logs import configure_logs
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, connect
 from parsegate.cli.loading import loading_modules
+from parsegate.cli.parse.joined_server import STAYS_LOCAL, would_be_local_alone
 from parsegate.cli.parse.manifest import Origin
 from parsegate.cli.parse.records import Job
 from parsegate.runtime.data_folder import OFFLINE_MARK, USERS_LOCK_FILE, is_locked, read_line, wait_for_lock
@@ -62,6 +63,8 @@ class Server:
         lasting_mode: for those that outlast this run. A server for ``--mode local`` may be local only until it stops.
         has_key: its gateway has an API key. Another server's workers may have one even if it has none.
         own: set if this command runs it.
+        is_joined: another process runs it on this command's data folder, and no setting names it.
+        run_mode: the mode that this command must give its jobs, if any.
     """
 
     client: Client
@@ -78,6 +81,8 @@ class Server:
     lasting_mode: Mode = Mode.REAL
     has_key: bool = True
     own: OwnServer | None = None
+    is_joined: bool = False
+    run_mode: Mode | None = None
 
     @property
     def is_temporary(self) -> bool:
@@ -149,7 +154,7 @@ def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note:
     A configured server is never replaced, because a second ledger could pay for the same documents again.
 
     Args:
-        mode: the mode that the caller gives its jobs. For the local parser, a started server calls no provider.
+        mode: the mode that the caller wants for its jobs. For the local parser, a started server calls no provider.
 
     Raises:
         BadSetting: a setting is missing, or `simulator` was asked for and the server does not use it.
@@ -158,15 +163,23 @@ def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note:
     with contextlib.ExitStack() as stack:
         name = str(settings.data_dir.resolve())
         own = None
+        is_joined = False
         may_go_live = False
         if settings.client_url is not None:
             name = redact_url(settings.client_url)
         elif settings.client_token is None and settings.amqp_url is None:
             start = partial(_embedded_stack, settings, simulator=simulator, note=note, mode=mode)
             own = stack.enter_context(_local_server(settings.data_dir, start, note, mode))
+            is_joined = own is None
             may_go_live = _goes_live_at_next_start(settings, own)
         client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
         status = client.request("GET", "/v1/mode").json()
+        server_mode = Mode(status["mode"])
+        # A local server needs no mode in the request. With one, a repeated ``--document-id`` would be a conflict.
+        follows_paid_mode = mode is None and server_mode is not Mode.MOCK
+        if is_joined and follows_paid_mode and would_be_local_alone(settings):
+            note(STAYS_LOCAL)
+            mode = Mode.MOCK
         origin, parser = _describe_parser(status, mode)
         if simulator and origin > Origin.SIMULATOR:
             raise BadSetting(
@@ -175,7 +188,6 @@ def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note:
             )
         provider_origin, _ = _describe_parser(status, Mode.REAL)
         is_trial = bool(status.get("simulator"))
-        server_mode = Mode(status["mode"])
         yield Server(
             client,
             trial_name(name) if is_trial else name,
@@ -190,6 +202,8 @@ def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note:
             lasting_mode=Mode.REAL if may_go_live else server_mode,
             has_key=status["provider"] is not None,
             own=own,
+            is_joined=is_joined,
+            run_mode=mode,
         )
 
 

@@ -1,0 +1,107 @@
+"""A command that finds a server running on its data folder, with other settings than its own."""
+
+import re
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from parsegate.cli.parse.joined_server import LACKS_ROUTING, STAYS_LOCAL
+from tests.support.commands.parse import at_noon, jobs_created, parse, pdf, real, run
+from tests.support.system.processes import Program
+
+pytestmark = pytest.mark.slow
+
+BUDGET = "PARSEGATE_DAILY_BUDGET_USD"
+LOCAL = {"PARSEGATE_MODE": "local"}
+ROUTING = {"PARSEGATE_ROUTING": "auto"}
+
+
+@pytest.fixture
+def start_server(simulator, tmp_path, monkeypatch):
+    """Starts `up` with the provider and further settings, and returns its URL."""
+    monkeypatch.chdir(tmp_path)
+    pdf("a.pdf")
+    with ExitStack() as stack:
+
+        def start(settings):
+            environment = real(simulator) | at_noon() | settings
+            return stack.enter_context(
+                Program("up", "--port", "0", folder=tmp_path, environment=environment)
+            ).ready_url()
+
+        yield start
+
+
+def test_local_settings_upload_nothing_beside_a_paid_server(simulator, start_server):
+    start_server({})
+
+    by_first_name = run(LOCAL, "parse", "a.pdf", "-o", "first")
+    by_second_name = run({"SERVICE_MODE": "mock"}, "parse", "a.pdf")
+    other_database = run(LOCAL | {"PARSEGATE_DATABASE_URL": "sqlite:///none.db"}, "parse", "a.pdf")
+    compared = run(LOCAL, "compare", "a.pdf", "-o", "report.html")
+
+    for done in (by_first_name, by_second_name, other_database):
+        assert (done.returncode, STAYS_LOCAL in done.stderr, STAYS_LOCAL in done.stdout) == (0, True, False)
+    assert (compared.returncode, "compared with itself" in compared.stderr) == (1, True)
+    assert (Path("first/a.md").exists(), jobs_created(simulator)) == (True, 0)
+
+
+def test_a_switch_counts_only_if_it_would_outlast_a_start_in_local_mode(simulator, start_server):
+    start_server({})
+    run({}, "mode", "set", "hybrid").check_returncode()
+
+    assert STAYS_LOCAL in parse("a.pdf", environment=LOCAL)
+    assert jobs_created(simulator) == 0
+
+
+def test_a_server_with_the_same_local_settings_is_followed(simulator, start_server):
+    start_server(LOCAL)
+    parse("a.pdf", "--document-id", "a")
+
+    assert STAYS_LOCAL not in parse("a.pdf", "--document-id", "a", environment=LOCAL)
+    run({}, "mode", "set", "real").check_returncode()
+    assert STAYS_LOCAL not in parse("a.pdf", environment=LOCAL)
+    assert jobs_created(simulator) == 1
+
+
+def test_a_flag_or_a_named_server_decides_the_mode(simulator, start_server):
+    url = start_server({})
+    token = Path("parsegate-data/admin-token").read_text().strip()
+    own = LOCAL | ROUTING | {BUDGET: "1"}
+    pdf("b.pdf")
+    pdf("c.pdf")
+
+    parse("a.pdf", "--mode", "real", environment=LOCAL)
+    by_url = parse("b.pdf", environment=own | {"PARSEGATE_URL": url})
+    by_token = parse("c.pdf", environment=own | {"PARSEGATE_TOKEN": token})
+
+    assert jobs_created(simulator) == 3
+    assert "PARSEGATE_" not in by_url + by_token
+
+
+@pytest.mark.parametrize("server_budget", ["10", "unlimited"])
+def test_a_paid_run_names_the_settings_that_the_server_lacks_before_its_quote(simulator, start_server, server_budget):
+    start_server({BUDGET: server_budget})
+
+    output = parse("a.pdf", "-o", "out", environment=ROUTING | {BUDGET: "0.5"})
+    compared = run({BUDGET: "0.5"}, "compare", "a.pdf", "--dry-run")
+
+    assert re.findall(f"{BUDGET}|PARSEGATE_ROUTING|Quote:", output) == [BUDGET, "PARSEGATE_ROUTING", "Quote:"]
+    assert BUDGET in compared.stderr
+    assert jobs_created(simulator) == 1
+
+
+def test_there_is_no_note_unless_the_run_may_cost_more_than_alone(start_server):
+    start_server({BUDGET: "0.1"})
+    lower = ROUTING | {BUDGET: "0.05"}
+
+    def notes(settings, *options):
+        output = parse("a.pdf", "-o", "out", "--dry-run", *options, environment=settings)
+        return [note for note in (BUDGET, LACKS_ROUTING) if note in output]
+
+    assert notes({}) == notes({BUDGET: "0.10"}) == notes({BUDGET: "unlimited"}) == []
+    assert notes(ROUTING, "--routing", "provider") == []
+    assert notes(lower, "--mode", "local") == notes(lower, "--tag", "local-only") == []
+    run({}, "budget", "set", "5").check_returncode()
+    assert notes(lower) == [LACKS_ROUTING]
