@@ -1,4 +1,4 @@
-"""Gives a retry or redo the pages that its document already has. Outdated local pages are parsed again."""
+"""Gives a retry or redo the pages that its document already has. A renewal parses the local ones again."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from domain.job.columns import JobColumns
 from domain.job.coverage import needed_pages, offer_of, pages_from, parsed_at_of, wanted_pages
 from domain.job.documents import ParsedDocument
 from domain.job.earlier_releases import sources_of
-from domain.job.local_version import has_outdated_pages
+from domain.job.local_version import has_earlier_version, has_outdated_pages
 from domain.job.offers import Offer
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part
@@ -56,9 +56,10 @@ def carry_over(context: Context, snapshot: Snapshot, keep: PageSet) -> Outcome:
 
 def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet) -> Outcome:
     job = snapshot.job
-    stored = _read_source(context, source)
-    reasons = read_reasons(context.store, source)
     remaining = needed_pages(job) - keep
+    is_renewal = _is_renewal(source, remaining)
+    stored = _read_source(context, source, is_renewal=is_renewal)
+    reasons = read_reasons(context.store, source)
     renewed = NO_PAGES
     # Pages from another tier must not be given to a job that asks for this one.
     offer = offer_of(source) if source.tier == job.tier else Offer()
@@ -68,13 +69,15 @@ def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet)
         "copied_from": [str(job_id) for job_id in sources_of(source)] or None,
         "parsed_at": parsed_at_of(source),
     }
-    if has_outdated_pages(source):
+    if is_renewal:
         outdated = pages_from(stored.pages, FROM_LOCAL_PARSER, default=Provenance.REAL)
         renewed, new_reasons = _parse_again(context, job, stored, remaining)
         current = tuple(page for page in stored.pages if page.page_number not in outdated)
         stored = with_current_summary(replace(stored, pages=current), [stored.pages])
         remaining |= outdated - PageSet.of(page.page_number for page in renewed.pages)
         reasons |= new_reasons
+    elif has_earlier_version(source):
+        columns["local_version"] = source.local_version  # The copied pages are no newer than they were.
     why = f"{len(stored.pages):,} pages taken over from job {source.job_id}"
     with (
         with_items(context, job, renewed) as local,
@@ -93,7 +96,15 @@ def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet)
         return store_part(context, snapshot, part)
 
 
-def _read_source(context: Context, source: Job) -> ParsedDocument:
+def _is_renewal(source: Job, remaining: PageSet) -> bool:
+    """Whether the job parses the local pages of `source` again.
+
+    A job that lacks pages was quoted for those alone. So it renews only outdated pages, which the quote warns of.
+    """
+    return has_outdated_pages(source) if remaining else has_earlier_version(source)
+
+
+def _read_source(context: Context, source: Job, *, is_renewal: bool) -> ParsedDocument:
     """Read the earlier result. Raises `ResultLost`.
 
     A renewal that was interrupted before its commit has replaced the files already. They still have the paid pages.
@@ -101,7 +112,7 @@ def _read_source(context: Context, source: Job) -> ParsedDocument:
     try:
         return read_stored(context.store, source)
     except ResultLost:
-        if not has_outdated_pages(source):
+        if not is_renewal:
             raise
     source.accepts_retry_result = True
     stored = read_stored(context.store, source)

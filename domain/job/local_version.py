@@ -12,10 +12,10 @@ from domain.job.rows import JobRow
 
 FIRST_LOCAL_VERSION: Final = 1
 """That of the results which were stored before versions were."""
-LOCAL_VERSION: Final = 12
-"""Raise it when a change to the local parser or the page classifier corrects results that users have stored.
+LOCAL_VERSION: Final = 13
+"""Raise it in every release that corrects the local parser or the page classifier, so that a retry can renew a result.
 
-Then enter it in `LAST_CHANGED` for each kind of file that the change concerns, and in ``docs/upgrade.md``.
+Enter it in `LAST_CHANGED`, and in ``docs/upgrade.md``, only for the kinds of file in which the fault was common.
 """
 
 
@@ -30,10 +30,10 @@ class FileGroup(Enum):
 LAST_CHANGED: Final[Mapping[FileGroup, int]] = {
     FileGroup.PDF_OR_IMAGE: 10,
     FileGroup.WORD_OR_SLIDES: 11,
-    # Every change counts here, because a spreadsheet or a text file can turn out to be a web page or an e-mail.
-    FileGroup.OTHER: LOCAL_VERSION,
+    # Never below the others, because a spreadsheet or a text file can turn out to be any other kind of file.
+    FileGroup.OTHER: 12,
 }
-"""The last version that changed how each kind of file is read or classified.
+"""The last version that changed how each kind of file is commonly read or classified.
 
 A change for rare cases is left out, because it would renew every result. ``CHANGELOG.md`` says what those lack.
 """
@@ -51,7 +51,7 @@ def has_outdated_pages(job: JobRow) -> bool:
 
 
 def has_earlier_version(job: JobRow) -> bool:
-    """True if an earlier version made some of a job's stored pages. Releases up to 0.8.0 renew every such result."""
+    """True if an earlier version made some of a job's stored pages. A retry can renew them, outdated or not."""
     return _has_pages_before(job, LOCAL_VERSION)
 
 

@@ -185,7 +185,7 @@ def check_retryable(job: Job) -> None:
         raise RequestConflict(
             f"A corrected submission replaced this job. Use its job, {job.replaced_by}.", reason="nothing_to_retry"
         )
-    # The result need not be outdated: callers written for 0.8.0 or earlier compare the versions, and fail if refused.
+    # The result need not be outdated: this is also how it gets the correction of a rare fault.
     can_improve = job.state == JobState.COMPLETED and (retryable_pages(job) or has_earlier_version(job))
     if job.state not in WITHOUT_RESULT and not can_improve:
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
@@ -239,7 +239,7 @@ def _resubmit(
     columns["tier"] = tier or job.tier
     columns["requested_by"] = caller
     columns["is_private"] = job.is_private or is_private_token(token)
-    # A job that lacks no page is retried for its outdated local ones, and keeps those that were paid for.
+    # A job that lacks no page is retried to renew its local ones, and keeps those that were paid for.
     has_paid_pages = job.paid_pages > 0 or inherited_pages(job) is not None
     if pages or (has_paid_pages and not remaining_pages(job)):
         columns["inherited_pages"] = str(PageSet.selected_by(job.options) - pages)

@@ -46,10 +46,14 @@ def retry_jobs(
     yes: bool,
     as_json: bool,
 ) -> None:
-    """Retry failed, rejected or cancelled jobs, or the missing pages of completed ones.
+    """Retry failed, rejected or cancelled jobs, or complete or renew a result.
 
-    Each retry is a new job that pays only for the pages that the document lacks, and its id is printed. A job that
-    cannot be retried is reported, the others continue, and the exit status is 1.
+    Each retry is a new job, and its id is printed. It keeps the paid pages, and pays for those that the document lacks.
+    A job that cannot be retried is reported, the others continue, and the exit status is 1.
+
+    A result of an earlier local parser is parsed again. That can upload the document and be billed: if routing no
+    longer keeps a page, or if the result is from local mode and the server now uses LlamaParse. A job with the tag
+    local-only, or that had --mode local, stays local.
 
     Example: parsegate jobs retry --state failed --since 7d
     """

@@ -30,7 +30,7 @@ def site(request, tmp_path_factory):
     params=[
         *("f4f12f4", "2750e616", "ec9e14f4", "c9a124ad", "a8322859"),
         *("5dddd8c1", "b8467679", "b08768e8", "d59d0a05", "c3b34e42", "bd35077f", "9cca3ff2", "9ccb4a43"),
-        *("130f26ca", "db43215d", "6c52c4c7"),
+        *("130f26ca", "db43215d", "6c52c4c7", "501c3b44"),
     ],
 )
 def release(request, tmp_path_factory):

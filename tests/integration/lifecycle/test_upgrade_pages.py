@@ -70,12 +70,13 @@ DOCUMENTS = {
     "130f26ca": SINCE_0_2,
     "db43215d": SINCE_0_2,
     "6c52c4c7": SINCE_0_2,
+    "501c3b44": SINCE_0_2,
 }
 SCRIPTS = dict.fromkeys(
     (
         *("ec9e14f4", "c9a124ad", "a8322859", "5dddd8c1", "b8467679"),
         *("b08768e8", "d59d0a05", "c3b34e42", "bd35077f", "9cca3ff2", "9ccb4a43", "130f26ca", "db43215d"),
-        "6c52c4c7",
+        *("6c52c4c7", "501c3b44"),
     ),
     "2750e616",
 )

@@ -8,7 +8,7 @@ import pytest
 
 from domain.job.callers import new_command_id
 from domain.job.documents import UNVERIFIED_WARNING
-from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
+from domain.job.local_version import FIRST_LOCAL_VERSION, LAST_CHANGED, LOCAL_VERSION, FileGroup
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from domain.result.damage_warnings import DAMAGED_WARNING
 from domain.settings import Mode
@@ -24,6 +24,7 @@ from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.samples.routed_files import presentation, word_pages, workbook
 
 RELEASED_VERSIONS = (1, 2, 3)
+OTHER_CHANGED = LAST_CHANGED[FileGroup.OTHER]
 WRONG = "speciWc"
 CACHED = ("cached", "table")
 WEB_PAGE = b"<html><p>The rent is due.</p></html>"
@@ -153,11 +154,11 @@ def test_fallback_pages_that_a_retry_renews_without_verification_have_the_warnin
         ("a.pdf", lambda: mixed_pdf("pp"), PDF_CHANGED),
         ("a.docx", lambda: word_pages("The rent"), WORD_CHANGED),
         ("a.pptx", lambda: saved(presentation()), WORD_CHANGED),
-        ("a.xlsx", lambda: saved(workbook([1, 2])), LOCAL_VERSION),
-        ("a.html", lambda: WEB_PAGE, LOCAL_VERSION),
-        ("web.xls", lambda: WEB_PAGE, LOCAL_VERSION),
-        ("web.doc", lambda: WEB_PAGE, LOCAL_VERSION),
-        ("web.pdf", lambda: WEB_PAGE, LOCAL_VERSION),
+        ("a.xlsx", lambda: saved(workbook([1, 2])), OTHER_CHANGED),
+        ("a.html", lambda: WEB_PAGE, OTHER_CHANGED),
+        ("web.xls", lambda: WEB_PAGE, OTHER_CHANGED),
+        ("web.doc", lambda: WEB_PAGE, OTHER_CHANGED),
+        ("web.pdf", lambda: WEB_PAGE, OTHER_CHANGED),
     ],
 )
 @with_older_changes
@@ -198,6 +199,42 @@ def test_every_caller_may_retry_a_current_result_of_an_earlier_version(site, ask
     job = run(site, response.raise_for_status().json()["job_id"])
 
     assert (job["local_version"], job["credits"], asked) == (LOCAL_VERSION, 0, ["2"])
+
+
+@pytest.mark.parametrize(("name", "make"), [("a.pdf", lambda: mixed_pdf("p")), ("a.html", lambda: WEB_PAGE)])
+def test_a_result_of_version_12_is_not_outdated_but_can_be_retried(site, name, make):
+    site.world.mode = Mode.MOCK
+    old = run(site, submit(site, make(), name))["job_id"]
+    Job.update(local_version=12).execute()
+
+    assert run(site, old)["is_outdated"] is False
+    assert run(site, retry(site, old))["local_version"] == LOCAL_VERSION
+
+
+@with_older_changes
+def test_a_retry_that_lacks_no_page_renews_a_result_that_is_not_outdated(site, asked, earlier_release):
+    with earlier_release(1, 2, version=PDF_CHANGED):
+        old = run(site, routed(site, "pTT"))["job_id"]
+
+    job = run(site, retry(site, old))
+
+    assert (origins(site, job["job_id"]), asked) == ([LOCAL, PAID, PAID], ["3", "2"])
+    assert (job["local_version"], is_wrong(site, job["job_id"]), is_wrong(site, old)) == (LOCAL_VERSION, False, False)
+
+
+@with_older_changes
+def test_a_retry_for_missing_pages_buys_only_those_and_keeps_the_version_of_the_others(site, asked, earlier_release):
+    daily_budget(site, 1)
+    with earlier_release(1, 2, version=PDF_CHANGED):
+        old = run(site, routed(site, "pTTT", tier="fast", split="true"))["job_id"]
+    site.http.post(f"/v1/documents/{old}/cancel").raise_for_status()
+    daily_budget(site, None)
+
+    whole = run(site, retry(site, old))
+    assert (whole["local_version"], is_wrong(site, whole["job_id"]), asked) == (PDF_CHANGED, True, ["3", "4"])
+
+    renewed = run(site, retry(site, whole["job_id"]))
+    assert (renewed["local_version"], is_wrong(site, old), asked) == (LOCAL_VERSION, False, ["3", "4", "2"])
 
 
 @pytest.mark.parametrize(("tags", "provenance", "credits"), [([], "real", 2), (["local-only"], "mock", 0)])

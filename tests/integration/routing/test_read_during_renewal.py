@@ -6,7 +6,7 @@ from dataclasses import replace
 import httpx
 import pytest
 
-from domain.job.local_version import FIRST_LOCAL_VERSION
+from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.submission import result_paths
 from domain.settings import Mode
 from gateway.http import result_bodies
@@ -39,13 +39,13 @@ def outdated(site, monkeypatch):
 
         return read_as_before
 
-    def make(layout="pp", mode=Mode.REAL, fields=("markdown",)):
+    def make(layout="pp", mode=Mode.REAL, fields=("markdown",), version=FIRST_LOCAL_VERSION):
         site.world.mode = mode
         with monkeypatch.context() as patch:
             patch.setattr(ParserPool, "parse", with_old_pages(ParserPool.parse, fields))
             patch.setattr(ParserPool, "classify", with_old_pages(ParserPool.classify, fields))
             job_id = run(site, routed(site, layout))["job_id"]
-        Job.update(local_version=FIRST_LOCAL_VERSION).execute()
+        Job.update(local_version=version).execute()
         return job_id
 
     return make
@@ -155,9 +155,12 @@ class Killed(BaseException):
     pass
 
 
+@pytest.mark.parametrize("version", [FIRST_LOCAL_VERSION, LOCAL_VERSION - 1])
 @pytest.mark.parametrize("files_moved", [2, 3])
-def test_a_renewal_that_was_killed_before_its_commit_keeps_the_paid_pages(site, outdated, monkeypatch, files_moved):
-    job_id = outdated("pT")
+def test_a_renewal_that_was_killed_before_its_commit_keeps_the_paid_pages(
+    site, outdated, monkeypatch, files_moved, version
+):
+    job_id = outdated("pT", version=version)
     httpx.post(f"{site.world.simulator.base_url}/_sim/reset").raise_for_status()
     move_all = Store.move_all
 
