@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
+from itertools import repeat
 from typing import Any, Final
 
 import pypdfium2 as pdfium
@@ -30,6 +31,8 @@ _EMPTY_STRING_BYTES: Final = 2
 """PDFium counts the final null character, in UTF-16."""
 _MAX_COMPARED_OBJECTS: Final = 200_000
 """Two copies of a page with more, such as a map, may exceed the memory limit. It is read unchecked, with a doubt."""
+_MAX_NESTED_OBJECTS: Final = 1_000_000
+"""The same limit, if the objects inside forms count too. It is higher, because those are loaded but not compared."""
 _NOT_SHOWN: Final = pdfium_c.FPDF_ANNOT_FLAG_HIDDEN | pdfium_c.FPDF_ANNOT_FLAG_NOVIEW
 
 
@@ -64,7 +67,7 @@ def has_annotations(page: pdfium.PdfPage) -> bool:
     has_markup = False
     for annotation in _annotations(page):
         subtype = pdfium_c.FPDFAnnot_GetSubtype(annotation)
-        if subtype in _MARKUP and not _has_comment(annotation):
+        if _is_plain_markup(annotation):
             has_markup = True
         elif subtype not in _PASSIVE and not _is_unseen_signature(annotation):
             return True
@@ -97,6 +100,11 @@ def _has_comment(annotation: Any) -> bool:
     return any(length > _EMPTY_STRING_BYTES for length in lengths)
 
 
+def _is_plain_markup(annotation: Any) -> bool:
+    """Whether it marks text, as a highlight does, and has no comment."""
+    return pdfium_c.FPDFAnnot_GetSubtype(annotation) in _MARKUP and not _has_comment(annotation)
+
+
 def _is_unseen_signature(annotation: Any) -> bool:
     """Whether it is a field without any area, which is how a file is signed without a mark on the page."""
     box = pdfium_c.FS_RECTF()
@@ -114,9 +122,10 @@ def flatten(document: Document, number: int, page: pdfium.PdfPage) -> Annotation
 
     The file does not change.
     """
+    # This comes before rendering, after which a generated appearance looks like a stored one.
+    found = Annotations(has_undrawn=any(map(_is_typed_without_appearance, _annotations(page))))
     # Flattening drops an annotation that has no appearance. Rendering makes PDFium generate those that it can.
     page.render(scale=1 / max(page.get_size())).close()
-    found = Annotations()
     has_shown = False
     for index, annotation in enumerate(_annotations(page)):
         subtype = pdfium_c.FPDFAnnot_GetSubtype(annotation)
@@ -127,6 +136,7 @@ def flatten(document: Document, number: int, page: pdfium.PdfPage) -> Annotation
             has_shown = True
             if subtype not in {*_PASSIVE, pdfium_c.FPDF_ANNOT_WIDGET}:
                 found.has_undrawn |= not pdfium_c.FPDFAnnot_HasKey(annotation, b"AP")
+                found.has_undrawn |= _is_invisible_note(annotation)
     if not has_shown:
         return found
     # Flattening ignores the boxes that a page inherits, and would cut it to US Letter.
@@ -134,7 +144,7 @@ def flatten(document: Document, number: int, page: pdfium.PdfPage) -> Annotation
     page.set_mediabox(*box)
     page.set_cropbox(*box)
     pdfium_c.FPDFPage_Flatten(page, pdfium_c.FLAT_NORMALDISPLAY)
-    if pdfium_c.FPDFPage_CountObjects(page) > _MAX_COMPARED_OBJECTS:
+    if _is_too_large_to_compare(page):
         found.has_undrawn = True
         return found
     with closing(document[number - 1]) as flattened:
@@ -150,6 +160,41 @@ def flatten(document: Document, number: int, page: pdfium.PdfPage) -> Annotation
             else:
                 found.has_undrawn = True
     return found
+
+
+def _is_typed_without_appearance(annotation: Any) -> bool:
+    """Whether it is typed text that a viewer must draw itself. PDFium's font for that lacks many letters."""
+    is_typed = pdfium_c.FPDFAnnot_GetSubtype(annotation) == pdfium_c.FPDF_ANNOT_FREETEXT and _has_comment(annotation)
+    if not is_typed or pdfium_c.FPDFAnnot_GetFlags(annotation) & _NOT_SHOWN:
+        return False
+    length = pdfium_c.FPDFAnnot_GetAP(annotation, pdfium_c.FPDF_ANNOT_APPEARANCEMODE_NORMAL, None, 0)
+    return bool(length <= _EMPTY_STRING_BYTES)
+
+
+def _is_invisible_note(annotation: Any) -> bool:
+    """Whether it is a note with the flag Invisible. Flattening drops it, although viewers may ignore that flag."""
+    has_flag = pdfium_c.FPDFAnnot_GetFlags(annotation) & pdfium_c.FPDF_ANNOT_FLAG_INVISIBLE
+    return bool(has_flag) and not _is_plain_markup(annotation)
+
+
+def _is_too_large_to_compare(page: pdfium.PdfPage) -> bool:
+    """Whether the page has too many objects to be loaded twice. Counting stops at the limit."""
+    count = pdfium_c.FPDFPage_CountObjects(page)
+    if count > _MAX_COMPARED_OBJECTS:
+        return True
+    forms = _forms_among(map(bulk.page_object, repeat(bulk.address(page.raw)), range(count)))
+    while forms:
+        form = forms.pop()
+        child_count = bulk.count_form_objects(form)
+        count += child_count
+        if count > _MAX_NESTED_OBJECTS:
+            return True
+        forms += _forms_among(map(bulk.form_object, repeat(form), range(child_count)))
+    return False
+
+
+def _forms_among(handles: Iterable[int]) -> list[int]:
+    return [handle for handle in handles if bulk.object_type(handle) == pdfium_c.FPDF_PAGEOBJ_FORM]
 
 
 def _looks(page: pdfium.PdfPage) -> list[_Look]:

@@ -110,9 +110,9 @@ def page_objects(page: pdfium.PdfPage) -> PageObjects:
     handles = list(map(bulk.page_object, repeat(bulk.address(page.raw)), range(pdfium_c.FPDFPage_CountObjects(page))))
     texts: list[int] = []
     drawings = list(_drawings(handles, to_viewport(page), texts, 0))
-    marks = (mark for item, matrix in drawings for mark in _marks(item, matrix))
+    marks = (mark for handle, matrix in drawings for mark in _marks(handle, matrix))
     inside = (mark for mark in marks if mark.right > 0 < mark.bottom and mark.left < width and mark.top < height)
-    return PageObjects(texts, [bulk.address(item) for item, _ in drawings], list(islice(inside, MAX_MARKS)))
+    return PageObjects(texts, [handle for handle, _ in drawings], list(islice(inside, MAX_MARKS)))
 
 
 def image_share(page: Box, marks: list[Mark]) -> float:
@@ -122,22 +122,24 @@ def image_share(page: Box, marks: list[Mark]) -> float:
 
 def _drawings(
     handles: list[int], view: pdfium.PdfMatrix, texts: list[int], depth: int
-) -> Iterator[tuple[Any, pdfium.PdfMatrix]]:
-    """Yield each path or image with the matrix of its surroundings, and add each text object to `texts`."""
+) -> Iterator[tuple[int, pdfium.PdfMatrix]]:
+    """Yield each path or image with the matrix of its surroundings, and add each text object to `texts`.
+
+    The handles stay integers, because a pointer takes more memory than the stroke that it points to.
+    """
     for handle, kind in zip(handles, map(bulk.object_type, handles), strict=True):
         if kind == pdfium_c.FPDF_PAGEOBJ_TEXT:
             texts.append(handle)
-            continue
-        item = cast(handle, pdfium_c.FPDF_PAGEOBJECT)
-        if kind == pdfium_c.FPDF_PAGEOBJ_FORM and depth < _MAX_DEPTH:
-            count = pdfium_c.FPDFFormObj_CountObjects(item)
-            children = [bulk.address(pdfium_c.FPDFFormObj_GetObject(item, index)) for index in range(count)]
-            yield from _drawings(children, _matrix(item).multiply(view), texts, depth + 1)
+        elif kind == pdfium_c.FPDF_PAGEOBJ_FORM and depth < _MAX_DEPTH:
+            children = [bulk.form_object(handle, index) for index in range(bulk.count_form_objects(handle))]
+            matrix = _matrix(cast(handle, pdfium_c.FPDF_PAGEOBJECT))
+            yield from _drawings(children, matrix.multiply(view), texts, depth + 1)
         else:
-            yield item, view
+            yield handle, view
 
 
-def _marks(item: Any, view: pdfium.PdfMatrix) -> Iterator[Mark]:
+def _marks(handle: int, view: pdfium.PdfMatrix) -> Iterator[Mark]:
+    item = cast(handle, pdfium_c.FPDF_PAGEOBJECT)
     object_type = pdfium_c.FPDFPageObj_GetType(item)
     if object_type == pdfium_c.FPDF_PAGEOBJ_IMAGE:
         yield replace(_whole(item, view, Kind.IMAGE), checksum=_checksum(item))
