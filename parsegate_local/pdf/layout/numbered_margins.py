@@ -3,6 +3,11 @@
 A numbered margin is a place and a type size at which several pages prove line numbers.
 That place alone proves nothing, because the numbers of a list, of verses or of footnotes may stand there too.
 So a page's numbers must also continue the count of a proven page, or begin again as the proven pages do.
+
+For example, pages 2 and 3 prove the line numbers 4 to 33, and two other pages have numbers in that margin:
+
+    page 1, a title       1 to 3    left out, because page 2 continues their count
+    page 4, an exhibit    1 to 4    kept, because they do not continue from 33, and no proven page begins with 1
 """
 
 from __future__ import annotations

@@ -42,6 +42,10 @@ def test_a_value_that_is_drawn_is_not_repeated(value, page):
     assert form(HEADER + LABEL, value, appearance=drawn(value), page=page).count(value) == 2
 
 
+def test_a_drawn_value_of_two_words_is_not_repeated():
+    assert form(HEADER + LABEL, "Ada Okonkwo", appearance=drawn("Ada Okonkwo")).count("Ada Okonkwo") == 1
+
+
 def test_a_value_that_is_drawn_sideways_at_the_edge_is_not_repeated():
     sideways = b"BT /R 11 Tf 0 1 -1 0 20 4 Tm (2) Tj ET"
     assert form(HEADER + LABEL, "2", appearance=sideways, rect=b"10 400 110 420").count("2") == 2

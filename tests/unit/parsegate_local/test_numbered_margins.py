@@ -130,6 +130,10 @@ def test_a_short_last_page_loses_small_numbers_at_the_heights_of_the_line_number
     assert numbers_on(*beginning_again(size=7), numbered(1, ITEMS, size=7))[2] == []
 
 
+def test_a_short_list_keeps_small_numbers_at_other_heights_than_the_line_numbers():
+    assert numbers_on(*beginning_again(size=7), numbered(1, ITEMS, size=7, top=130))[2] == [1, 2, 3, 4]
+
+
 def test_a_fifth_heading_keeps_its_number_beside_pages_that_count_by_five():
     assert numbers_on(*beginning_again(step=5), numbered(5, ["Conclusions"]))[2] == [5]
 
@@ -186,12 +190,26 @@ def test_a_table_without_rules_is_found_without_its_line_numbers():
     assert "| Letter to the landlord | Missing | Judge |" in page.markdown.splitlines()
 
 
-def test_a_table_that_is_repeated_at_the_top_of_each_page_stays_a_table():
+def running_table():
+    """A table without rules, at the top of the page."""
     columns = {60: ["Invoice", "4100"], 190: ["Customer", "Harbour Stores"], 340: ["Terms", "30 days"]}
-    header = b"".join(lines(left, 60, cells) for left, cells in {**columns, 460: ["Currency", "EUR"]}.items())
+    return b"".join(lines(left, 60, cells) for left, cells in {**columns, 460: ["Currency", "EUR"]}.items())
+
+
+def test_a_table_that_is_repeated_at_the_top_of_each_page_stays_a_table():
+    header = running_table()
     content = pdf(header + paragraph(60, 300, LEASE), header + paragraph(60, 300, RENT))
     for page in parse(content, "a.pdf").pages:
         assert "| 4100 | Harbour Stores | 30 days | EUR |" in page.markdown
+
+
+def test_a_list_close_below_a_repeated_table_stays_a_list():
+    header = running_table()
+    markers = lines(60, 106, ["1.", "2.", "3.", "4."], pitch=18)
+    lists = [textwrap.wrap(prose, 30)[:4] for prose in (LEASE, RENT)]
+    content = pdf(*(header + markers + lines(110, 106, items, pitch=18) for items in lists))
+    for page, items in zip(parse(content, "a.pdf").pages, lists, strict=True):
+        assert f"1. {items[0]}" in page.markdown.splitlines()
 
 
 def test_one_column_of_text_is_no_table_even_if_a_word_was_put_among_its_line_numbers():
