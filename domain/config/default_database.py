@@ -57,8 +57,10 @@ def _find_earlier_database(data_dir: Path) -> Path | None:
     if earlier == own or not os.path.isfile(earlier):
         return None
     has_served = os.path.exists(data_dir / URL_FILE)
-    has_own_data = os.path.exists(own) or os.path.exists(moved_note(own))
-    return earlier if has_served and not has_own_data else None
+    # A copy that fails, as on a full disk, leaves an empty file.
+    has_own_database = os.path.exists(own) and os.path.getsize(own) > 0
+    was_imported = os.path.exists(moved_note(own))
+    return earlier if has_served and not has_own_database and not was_imported else None
 
 
 def _copy_command(source: Path, target: Path) -> str:

@@ -13,6 +13,7 @@ from typing import Final, TextIO
 
 from pydantic import SecretStr
 
+from domain.config.default_database import default_database
 from domain.config.sources import DATABASE_FILE, LOCK_FILE, PRIVATE_FILES, SECRET_KEY_FILE, STORE_FOLDER, moved_note
 from domain.config.trial_locations import SIMULATED_SINCE_FILE, sqlite_path, trial_file
 from domain.errors import BadSetting, StoreUnavailable
@@ -31,7 +32,7 @@ def is_internal(path: Path, data_dir: Path) -> bool:
     """Whether an absolute path is, or is below, something that Parsegate keeps in this or another data directory."""
     return any(
         (part.name in _INTERNAL_NAMES or part.name.startswith(_DATABASE_FILES))
-        and (part.parent == data_dir or os.path.exists(part.parent / DATABASE_FILE))
+        and (part.parent == data_dir or os.path.exists(default_database(part.parent)))
         for part in (path, *path.parents)
     )
 

@@ -124,6 +124,9 @@ class JobRetry(Resource):
         for the pages that the document lacks, on `tier` if that is given. Repeating the request returns the same
         new job.
 
+        It also renews a result whose `local_version` is earlier than the server's. That can upload the document and be
+        billed, unless it has the tag `local-only` or its job was submitted with the local `mode`.
+
         Raises:
             NotFound: the token cannot see such a job.
             RequestConflict: 409, there is nothing to retry, or not yet.

@@ -158,7 +158,8 @@ def _check_server(server: Server, fields: Mapping[str, Any], *, dry_run: bool) -
     if server.origin == Origin.LOCAL_PARSER and not dry_run:
         raise BadSetting(
             "In local mode, the local parser would be compared with itself. "
-            "Set LLAMA_CLOUD_API_KEY and the mode real or hybrid, or try the command with --simulator."
+            "It needs LLAMA_CLOUD_API_KEY and the mode real or hybrid, also in PARSEGATE_MODE if that is set. "
+            "To try the command for free, use --simulator."
         )
     check_fields(server.client, fields)
 

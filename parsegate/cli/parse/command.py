@@ -63,7 +63,7 @@ NO_INPUTS: Final = "Found no documents to parse. Hidden files and earlier result
 @click.option(
     "--mode",
     type=Choice(list(MODES)),
-    help="The parser for this run. local is free and needs no key. Default: the server's mode.",
+    help="The parser for this run. local is free and needs no key. Default: the mode of the server or your settings.",
 )
 @click.option("--simulator", is_flag=True, help="Use the bundled simulator instead of LlamaParse, at no cost.")
 @click.option("--retry-failed", is_flag=True, help="Also retry documents that failed permanently. May be billed.")
@@ -146,7 +146,7 @@ def parse(
 
 @dataclass
 class _Steps:
-    """The steps of one run, in order. `sample` is from `check_fields`, once there is a plan."""
+    """The steps of one run, in order. `plan` adds the mode to `fields`, and gets `sample` from `check_fields`."""
 
     inputs: Sequence[Input]
     versions: Mapping[Input, Version]

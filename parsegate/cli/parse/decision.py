@@ -114,8 +114,8 @@ def _decide_by_earlier_job(job: Job, entry: Entry, run: Run, facts: Facts) -> De
         return renew_earlier_job(job, entry, run, facts)
     if job.is_completed and job.warnings:
         return fill_gaps(entry, run, facts)
-    if job.has_fallback_pages and facts.result is not None and is_redo(facts.result, entry):
-        job = facts.result  # The server gives the redo's text for both jobs.
+    if job.is_completed and facts.result is not None:
+        job = facts.result  # The server gives the text of a retry or redo for both jobs, but not its warnings.
     return Decision(Action.COLLECT, Reason.HAS_JOB, job)
 
 

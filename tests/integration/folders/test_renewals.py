@@ -9,6 +9,7 @@ from uuid import uuid4
 import httpx
 import pytest
 
+from domain.job.local_version import LOCAL_VERSION
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from models.tables import Job
 from parsegate.cli.parse.own_server import OwnServer
@@ -357,3 +358,17 @@ def test_a_local_run_does_not_call_the_result_of_a_redo_local(site, has_document
     assert "Parsed on" in Path("another/a.md").read_text()
     assert "(local parser)" not in outcome.output
     assert "1 unchanged" in site.run(*command, "another").output
+
+
+@pytest.mark.parametrize("output", [("-o", "another"), ()], ids=["new folder", "standard output"])
+def test_a_replaced_result_comes_with_the_warnings_of_its_retry(site, output):
+    Path("in/a.pdf").write_bytes(mixed_pdf("T", uuid4().hex))
+    site.run(*LOCAL)
+    [job] = site.jobs()
+    [warning] = job["warnings"]
+    Job.update(local_version=LOCAL_VERSION - 1, warnings=[]).execute()
+    site.http.post(f"/v1/documents/{job['job_id']}/retry").raise_for_status()
+    site.finish_jobs()
+
+    assert warning in site.run("parse", "in/a.pdf", *output, "--mode", "local").output
+    assert len(site.jobs()) == 2

@@ -47,7 +47,7 @@ def test_local_settings_upload_nothing_beside_a_paid_server(simulator, start_ser
     assert (Path("first/a.md").exists(), jobs_created(simulator)) == (True, 0)
 
 
-def test_a_switch_counts_only_if_it_would_outlast_a_start_in_local_mode(simulator, start_server):
+def test_a_switch_that_a_start_in_local_mode_would_end_does_not_count(simulator, start_server):
     start_server({})
     run({}, "mode", "set", "hybrid").check_returncode()
 
@@ -55,7 +55,7 @@ def test_a_switch_counts_only_if_it_would_outlast_a_start_in_local_mode(simulato
     assert jobs_created(simulator) == 0
 
 
-def test_a_server_with_the_same_local_settings_is_followed(simulator, start_server):
+def test_a_server_with_the_same_local_settings_is_followed_also_after_a_switch(simulator, start_server):
     start_server(LOCAL)
     parse("a.pdf", "--document-id", "a")
 

@@ -26,7 +26,7 @@ or an unreadable `.env` stops every command with an error.
 AFTER: Final = """
 ## The home directory
 
-A leading `~`, `$HOME` or `${HOME}` means the home directory in these settings and in a SQLite URL, with or without quotes:
+A leading `~`, `$HOME` or `${HOME}` means the home directory in these settings and in a SQLite URL, quoted or not:
 
 ```bash
 PARSEGATE_DATA_DIR=~/parsegate-data
@@ -39,7 +39,7 @@ If `HOME` is empty or unset, the user's entry in the password database gives the
 
 ## Data of earlier releases
 
-`parse`, `compare`, `up` and `doctor` warn of data in these places. It stays in use, so that its pages are not paid for again.
+Data in these places stays in use, so that nothing is paid for again. `parse`, `compare`, `up` and `doctor` warn of it.
 
 ### A folder named `~` or `$HOME`
 
@@ -54,10 +54,11 @@ its path everywhere. The others' spending and paid pages do not count there, so 
 ### A database outside its folder
 
 With `#`, `?` or `%20` in the data directory's path, releases up to 0.13.2 put the database elsewhere. `Case #1` and
-`Case #2` shared a file named `Case ` beside them, which a backup of either folder lacks.
+`Case #2` shared a file named `Case ` beside them. Until it is copied in, back up that file too.
 
 Let the jobs of all those folders finish, stop Parsegate, and **run the warning's `sqlite3` command** for each folder.
-Leave the earlier file where it is.
+Leave the earlier file where it is. A copy has the other folders' jobs but not their results, so a quote can call their
+files free, although they are billed.
 """
 UNSET: Final = " Unset: "
 """What begins the last sentence about a setting whose default is no value."""

@@ -13,6 +13,7 @@ from domain.config.servers import display_address
 from domain.config.trial_locations import sqlite_path, trial_file, trial_sqlite_url
 from domain.settings import read_settings
 from models.db.startup import database_url
+from parsegate.runtime.data_folder import is_internal
 
 EARLIER_PLACES = {
     "Case #1": "Case ",
@@ -35,6 +36,10 @@ def create(path):
     path.parent.mkdir(parents=True, exist_ok=True)
     path.touch()
     return path
+
+
+def fill(path):
+    create(path).write_text("Not empty.")
 
 
 @pytest.mark.parametrize("name", [*EARLIER_PLACES, "Invoices [2026]", "100%", "a\tb", os.fsdecode(b"caf\xe9 #1")])
@@ -76,10 +81,26 @@ def test_a_folder_that_was_served_keeps_the_earlier_database(tmp_path, name, pla
 )
 def test_every_other_folder_uses_its_own_database_without_a_warning(tmp_path, files):
     for name in files:
-        create(tmp_path / name)
+        fill(tmp_path / name)
 
     assert database_of(tmp_path / "Case #1") == tmp_path / "Case #1/parsegate.db"
     assert settings_of(tmp_path / "Case #1").location_warnings == ()
+
+
+def test_the_empty_file_of_a_failed_copy_is_no_database(tmp_path):
+    earlier = create(tmp_path / "Case ")
+    create(tmp_path / "Case #1/url")
+    create(tmp_path / "Case #1/parsegate.db")
+
+    assert database_of(tmp_path / "Case #1") == earlier
+
+
+def test_the_secrets_of_a_folder_with_an_earlier_database_are_no_documents(tmp_path):
+    create(tmp_path / "Case ")
+    create(tmp_path / "Case #1/url")
+
+    assert is_internal(tmp_path / "Case #1/admin-token", tmp_path / "data")
+    assert not is_internal(tmp_path / "Case #2/store", tmp_path / "data")
 
 
 def advised_commands(folder):
@@ -104,6 +125,7 @@ def test_the_trial_is_copied_too_if_there_is_one(tmp_path):
 @pytest.mark.parametrize(("name", "place"), EARLIER_PLACES.items())
 def test_the_advised_command_copies_the_database_with_its_log(tmp_path, name, place):
     folder = create(tmp_path / name / "data/url").parent
+    create(folder / "parsegate.db")  # as a failed copy leaves it
     with closing(sqlite3.connect(create(tmp_path / place))) as earlier:
         earlier.executescript("PRAGMA journal_mode = wal; CREATE TABLE paid (page); INSERT INTO paid VALUES (7);")
         [command] = advised_commands(folder)
