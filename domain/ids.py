@@ -125,3 +125,8 @@ def external_id(given: CallerId | None) -> str | None:
 def is_derived(uuid: UUID) -> bool:
     """Whether a UUID is of the kind that `internal_id` derives from text."""
     return uuid.int & _DERIVED_MASK == _DERIVED_BITS
+
+
+def token_digest(token: str) -> str:
+    """The hash by which the database knows a bearer token."""
+    return sha256(token.encode()).hexdigest()

@@ -25,7 +25,6 @@ from pydantic import (
     ValidationError,
 )
 
-from domain.config.default_database import describe_earlier_database
 from domain.config.home_paths import LOCATION_SETTINGS, advise_on_data_dir, locate
 from domain.config.proxies import Proxies, parse_proxy_hosts, proxy_variables
 from domain.config.sources import describe_invalid_setting, describe_unknown_names, read_dotenv, read_secret
@@ -385,7 +384,7 @@ class Settings(BaseModel):
 
     @property
     def location_warnings(self) -> tuple[str, ...]:
-        """A warning for each place in which an earlier release stored data by mistake, and that is still in use."""
+        """A warning for each setting that names the home directory, while an earlier release's data is used instead."""
         return self._location_warnings
 
     @property
@@ -475,8 +474,6 @@ def validate_settings(
     settings._files, settings._proxy_variables = tuple(files), proxy_variables(variables)
     if location_warnings and not settings.data_dir.is_absolute():
         location_warnings += (advise_on_data_dir(settings.data_dir, environ),)
-    if settings.database_url is None and (warning := describe_earlier_database(settings.data_dir)):
-        location_warnings += (warning,)
     settings._location_warnings = location_warnings
     return settings, errors
 

@@ -8,7 +8,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
-from hashlib import sha256
 from typing import Any, Final
 from uuid import UUID, uuid4
 
@@ -16,7 +15,7 @@ from peewee import IntegrityError
 
 from domain.clock import format_utc
 from domain.errors import NotFound, RequestConflict, RequestRejected, StoreUnavailable
-from domain.ids import CallerId, external_id, internal_id
+from domain.ids import CallerId, external_id, internal_id, token_digest
 from domain.job.submission import DEFAULT_TENANT, NO_USER
 from domain.reach import EVERYTHING, Reach
 from models.admin.audit_log import OPERATOR, ChangeKind, record_change
@@ -106,7 +105,7 @@ def create_token(
             Token.create(
                 token_id=uuid4(),
                 name=name,
-                token_sha256=_digest(token),
+                token_sha256=token_digest(token),
                 scope=scope,
                 tenant=tenant,
                 created_at=now,
@@ -182,7 +181,7 @@ def check_granted_user(bearer: Bearer, user_id: UUID | None) -> None:
 
 def find_bearer(token: str, now: datetime) -> Bearer | None:
     """Return the token's bearer and record the use. Return None if the token is unknown, revoked or expired."""
-    return _find(Token.token_sha256 == _digest(token), now)
+    return _find(Token.token_sha256 == token_digest(token), now)
 
 
 def find_bearer_by_id(token_id: UUID, now: datetime) -> Bearer | None:
@@ -291,7 +290,3 @@ def revoke_token(name: str, now: datetime, *, initiator: str = OPERATOR) -> None
         if not revoked:
             raise NotFound(f"No active token is named {name!r}.")
         record_change(ChangeKind.TOKEN_REVOKED, name, initiator=initiator, now=now)
-
-
-def _digest(token: str) -> str:
-    return sha256(token.encode()).hexdigest()

@@ -10,7 +10,6 @@ from random import Random
 from typing import Final, TypeVar
 
 from domain.backoff import backoff_s
-from domain.config.default_database import default_database
 from domain.config.servers import display_address
 from domain.config.sources import STORE_FOLDER
 from domain.config.trial_locations import sqlite_url, trial_store_url
@@ -18,6 +17,7 @@ from domain.errors import BadSetting, Misconfigured, StoreRefused, StoreUnavaila
 from domain.money.amounts import ZERO, from_usd
 from domain.settings import Mode, Settings, setting_names
 from models.db.database import open_database
+from models.db.default_database import default_database
 from models.jobs.queue import wake_deferred
 from models.migrations import check_schema
 from models.money.budgets import configure_daily_budget

@@ -194,8 +194,8 @@ def allowed_paths(settings: Settings, store: Path | None, raw_path: str) -> Allo
 
 def _secret_paths(settings: Settings) -> Sequence[Path]:
     folder = settings.data_dir
-    # Interrupted writes and backup copies of a secret have an extra suffix.
-    copies = [path for name in (SECRET_KEY_FILE, TOKEN_FILE) for path in folder.glob(f"{name}.*")]
+    # Interrupted writes and backup copies have an extra suffix.
+    copies = [path for name in (SECRET_KEY_FILE, TOKEN_FILE, DATABASE_FILE) for path in folder.glob(f"{name}.*")]
     private = [*(folder / name for name in PRIVATE_FILES), *copies]
     live_files = [folder / DATABASE_FILE]
     if (url := database_url(settings)).startswith("sqlite:"):

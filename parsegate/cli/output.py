@@ -29,7 +29,12 @@ def print_result(result: _Result, print_text: Callable[[_Result], None], *, as_j
 
 def print_location_warnings(settings: Settings) -> None:
     """Say on standard error if data is in use that an earlier release stored in the wrong place."""
-    for warning in settings.location_warnings:
+    from models.db.default_database import describe_earlier_database
+
+    warnings = list(settings.location_warnings)
+    if settings.database_url is None and (advice := describe_earlier_database(settings.data_dir)):
+        warnings.append(advice)
+    for warning in warnings:
         click.echo(f"warning: {warning}", err=True)
 
 

@@ -13,11 +13,11 @@ from typing import Final, TextIO
 
 from pydantic import SecretStr
 
-from domain.config.default_database import default_database
 from domain.config.sources import DATABASE_FILE, LOCK_FILE, PRIVATE_FILES, SECRET_KEY_FILE, STORE_FOLDER, moved_note
 from domain.config.trial_locations import SIMULATED_SINCE_FILE, sqlite_path, trial_file
 from domain.errors import BadSetting, StoreUnavailable
 from domain.settings import Settings
+from models.db.default_database import default_database
 from models.db.moved_advice import MOVED_ADVICE
 
 USERS_LOCK_FILE: Final = "parse-lock"

@@ -8,12 +8,12 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from domain.config.default_database import describe_earlier_database
 from domain.config.servers import display_address
 from domain.errors import StoreUnavailable
 from domain.settings import Settings
 from models.admin.runtime_settings import instance_id
 from models.db.database import close_connection, database, open_database, server_now, wrong_encoding
+from models.db.default_database import describe_earlier_database
 from models.db.moved import MovedMark, read_moved_mark
 from models.db.schemas import check_search_path
 from models.db.startup import configured_store_url, database_url, wait_for

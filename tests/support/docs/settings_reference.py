@@ -56,7 +56,7 @@ its path everywhere. The others' spending and paid pages do not count there, so 
 With `#`, `?` or `%20` in the data directory's path, releases up to 0.13.2 put the database elsewhere. `Case #1` and
 `Case #2` shared a file named `Case ` beside them. Until it is copied in, back up that file too.
 
-Let the jobs of all those folders finish, stop Parsegate, and **run the warning's `sqlite3` command** for each folder.
+Let the jobs of all those folders finish, stop Parsegate, and **run the warning's commands** for each folder.
 Leave the earlier file where it is. A copy has the other folders' jobs but not their results, so a quote can call their
 files free, although they are billed.
 """

@@ -11,8 +11,11 @@ import pytest
 
 from domain.config.servers import display_address
 from domain.config.trial_locations import sqlite_path, trial_file, trial_sqlite_url
+from domain.ids import token_digest
 from domain.settings import read_settings
+from models.db.default_database import describe_earlier_database
 from models.db.startup import database_url
+from parsegate.cli.output import print_location_warnings
 from parsegate.runtime.data_folder import is_internal
 
 EARLIER_PLACES = {
@@ -52,12 +55,14 @@ def test_the_database_is_in_the_data_directory(tmp_path, name):
     assert display_address(url) == str(own)
 
 
-def test_an_explicit_url_keeps_its_meaning(tmp_path):
+def test_an_explicit_url_keeps_its_meaning(tmp_path, capsys):
     create(tmp_path / "Case ")
     create(tmp_path / "Case #1/url")
     settings = settings_of(tmp_path / "Case #1", PARSEGATE_DATABASE_URL="sqlite:///My%20Docs/a.db?mode=rw")
 
-    assert (sqlite_path(database_url(settings)), settings.location_warnings) == (Path("My Docs/a.db"), ())
+    print_location_warnings(settings)
+
+    assert (sqlite_path(database_url(settings)), capsys.readouterr().err) == (Path("My Docs/a.db"), "")
 
 
 @pytest.mark.parametrize(("name", "place"), EARLIER_PLACES.items())
@@ -66,7 +71,7 @@ def test_a_folder_that_was_served_keeps_the_earlier_database(tmp_path, name, pla
     folder = create(tmp_path / name / "data/url").parent
 
     assert database_of(folder) == earlier
-    assert len(settings_of(folder).location_warnings) == 1
+    assert describe_earlier_database(folder) is not None
 
 
 @pytest.mark.parametrize(
@@ -84,7 +89,7 @@ def test_every_other_folder_uses_its_own_database_without_a_warning(tmp_path, fi
         fill(tmp_path / name)
 
     assert database_of(tmp_path / "Case #1") == tmp_path / "Case #1/parsegate.db"
-    assert settings_of(tmp_path / "Case #1").location_warnings == ()
+    assert describe_earlier_database(tmp_path / "Case #1") is None
 
 
 def test_the_empty_file_of_a_failed_copy_is_no_database(tmp_path):
@@ -103,9 +108,45 @@ def test_the_secrets_of_a_folder_with_an_earlier_database_are_no_documents(tmp_p
     assert not is_internal(tmp_path / "Case #2/store", tmp_path / "data")
 
 
+def with_token(database, token):
+    with closing(sqlite3.connect(create(database))) as connection, connection:
+        connection.execute("CREATE TABLE token AS SELECT ? AS token_sha256", (token_digest(token),))
+    return database
+
+
+@pytest.mark.parametrize(
+    ("own_token", "earlier_token", "expected"),
+    [
+        pytest.param("older", "current", "Case ", id="served since it was renamed"),
+        pytest.param("current", "current", "Case #1/parsegate.db", id="copied"),
+        pytest.param("current", "other", "Case #1/parsegate.db", id="a neighbour's"),
+        pytest.param("older", "other", "Case #1/parsegate.db", id="restored"),
+    ],
+)
+def test_of_two_databases_the_one_that_was_used_last_stays_in_use(tmp_path, own_token, earlier_token, expected):
+    with_token(tmp_path / "Case ", earlier_token)
+    folder = with_token(tmp_path / "Case #1/parsegate.db", own_token).parent
+    create(folder / "url")
+    (folder / "admin-token").write_text("current\n")
+
+    assert database_of(folder) == tmp_path / expected
+
+
+@pytest.mark.tier("full")
+def test_the_advised_commands_keep_a_superseded_database(tmp_path):
+    with_token(tmp_path / "Case ", "current")
+    own = with_token(tmp_path / "Case #1/parsegate.db", "older")
+    older = own.read_bytes()
+    create(own.with_name("url"))
+    own.with_name("admin-token").write_text("current")
+
+    subprocess.run(["bash", "-ec", "\n".join(advised_commands(own.parent))], check=True)
+
+    assert (database_of(own.parent), own.with_name("parsegate.db.older").read_bytes()) == (own, older)
+
+
 def advised_commands(folder):
-    [warning] = settings_of(folder).location_warnings
-    return [line.strip() for line in warning.splitlines()[1:]]
+    return [line.strip() for line in describe_earlier_database(folder).splitlines()[1:]]
 
 
 def test_the_trial_is_copied_too_if_there_is_one(tmp_path):
@@ -131,6 +172,6 @@ def test_the_advised_command_copies_the_database_with_its_log(tmp_path, name, pl
         [command] = advised_commands(folder)
         subprocess.run(["bash", "-c", command], check=True)
 
-    assert (database_of(folder), settings_of(folder).location_warnings) == (folder / "parsegate.db", ())
+    assert (database_of(folder), describe_earlier_database(folder)) == (folder / "parsegate.db", None)
     with closing(sqlite3.connect(database_of(folder))) as own:
         assert own.execute("SELECT page FROM paid").fetchall() == [(7,)]

@@ -9,11 +9,14 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import sqlite3
+from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from domain.config.sources import DATABASE_FILE, URL_FILE, moved_note
+from domain.config.sources import DATABASE_FILE, TOKEN_FILE, URL_FILE, moved_note
 from domain.config.trial_locations import sqlite_path, trial_file
+from domain.ids import token_digest
 
 _SPECIAL_IN_DOUBLE_QUOTES: Final = re.compile(r'["$`\\!]')
 
@@ -27,22 +30,24 @@ def describe_earlier_database(data_dir: Path) -> str | None:
     """Say how to copy an earlier release's database into the data directory. None if it uses no such database.
 
     Never advise a setting: once a folder above has moved, it would open an empty database.
-    Never advise moving or deleting the file, which other folders may share.
+    Never advise moving or deleting the earlier file, which other folders may share.
     """
     earlier = _find_earlier_database(data_dir)
     if earlier is None:
         return None
     own = _own_database(data_dir)
-    commands = [_copy_command(earlier, own)]
+    commands = _copy_commands(earlier, own)
     if os.path.isfile(trial_file(earlier)):
         # If the trial was used last, it has the valid tokens.
-        commands.append(_copy_command(trial_file(earlier), trial_file(own)))
+        commands += _copy_commands(trial_file(earlier), trial_file(own))
     advice = (
         f"An earlier version put the database of {own.parent} outside that folder, in {shlex.quote(str(earlier))}. "
         "It stays in use, so that its pages are not paid for again. "
         "But a backup of the folder lacks it, and other folders may share it. "
-        "Once its jobs have finished and Parsegate is stopped, copy it into the folder:"
+        "Once its jobs have finished and Parsegate is stopped, copy it into the folder."
     )
+    if _has_content(own):
+        advice += " The first command renames the folder's older database, which is not in use."
     return "\n  ".join([advice, *commands])
 
 
@@ -57,16 +62,44 @@ def _find_earlier_database(data_dir: Path) -> Path | None:
     if earlier == own or not os.path.isfile(earlier):
         return None
     has_served = os.path.exists(data_dir / URL_FILE)
-    # A copy that fails, as on a full disk, leaves an empty file.
-    has_own_database = os.path.exists(own) and os.path.getsize(own) > 0
     was_imported = os.path.exists(moved_note(own))
-    return earlier if has_served and not has_own_database and not was_imported else None
+    if not has_served or was_imported:
+        return None
+    if _has_content(own) and not _is_superseded(own, earlier):
+        return None
+    return earlier
 
 
-def _copy_command(source: Path, target: Path) -> str:
+def _has_content(database: Path) -> bool:
+    """A copy that fails, as on a full disk, leaves an empty file."""
+    return os.path.exists(database) and os.path.getsize(database) > 0
+
+
+def _is_superseded(own: Path, earlier: Path) -> bool:
+    """Whether a server ran on the earlier database after the folder was renamed with its own database in it.
+
+    A server replaces an admin token that its database does not know, so the token shows which one was used last.
+    """
+    try:
+        token = (own.parent / TOKEN_FILE).read_text().strip()
+        return not _knows_token(own, token) and _knows_token(earlier, token)
+    except (OSError, UnicodeDecodeError, sqlite3.Error):
+        return False
+
+
+def _knows_token(database: Path, token: str) -> bool:
+    with closing(sqlite3.connect(database)) as connection:
+        query = "SELECT 1 FROM token WHERE token_sha256 = ?"
+        return connection.execute(query, (token_digest(token),)).fetchone() is not None
+
+
+def _copy_commands(source: Path, target: Path) -> list[str]:
     """Unlike a copy of the file, ``VACUUM INTO`` includes the changes that are still in the write-ahead log."""
     sql_text = str(target).replace("'", "''")
     statement = f"VACUUM INTO '{sql_text}'"
     # `shlex.quote` is always right, but hard to read for text with single quotes.
     argument = shlex.quote(statement) if _SPECIAL_IN_DOUBLE_QUOTES.search(statement) else f'"{statement}"'
-    return f"sqlite3 -readonly {shlex.quote(str(source))} {argument}"
+    copy = f"sqlite3 -readonly {shlex.quote(str(source))} {argument}"
+    if not _has_content(target):
+        return [copy]
+    return [shlex.join(["mv", "-n", str(target), f"{target}.older"]), copy]
