@@ -13,6 +13,7 @@ import falcon.asgi
 
 from domain.errors import RequestConflict, RequestRejected
 from domain.job.coverage import retryable_pages
+from domain.job.local_version import has_outdated_pages
 from domain.job.price_fields import refuse_ignored
 from domain.job.states import FINAL, JobState
 from domain.money.page_limits import PagePlan, replan_again
@@ -159,6 +160,10 @@ def _check_eligible(action: Action, job: Job) -> None:
             raise RequestConflict(f"The job has already ended ({job.state}).")
         return
     check_retryable(job)
+    # It was probably selected along with the failed jobs, and its retry could upload it.
+    is_whole_and_current = job.state == JobState.COMPLETED and not retryable_pages(job) and not has_outdated_pages(job)
+    if is_whole_and_current:
+        raise RequestConflict("The job already has a result. To replace it, use 'parsegate jobs retry'.")
     if (latest_job(job.document_id) or job).job_id != job.job_id:
         raise RequestConflict("The job was already retried.")
 

@@ -9,11 +9,12 @@ from uuid import uuid4
 import pytest
 
 from domain.errors import DocumentRefused
+from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from gateway.dashboard.joblist import bulk, upload
 from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
-from tests.browser.day import NOON, failed_job
+from tests.browser.day import NOON, complete_job, failed_job
 from tests.support import arrange
 from tests.support.dashboard import detail_of
 from tests.support.dashboard_visitor import send_files
@@ -48,6 +49,17 @@ def test_review_shows_the_cost_and_changes_nothing(site):
     assert ("42 credits" in cost, "plus 1 job " in cost) == (True, True)
     assert {name for name in confirmation(review) if name.startswith("job-")} == set(ticked(*jobs[:3]))
     assert retries() == []
+
+
+@pytest.mark.parametrize(("version", "is_offered"), [(FIRST_LOCAL_VERSION, True), (LOCAL_VERSION - 1, False)])
+def test_review_offers_a_whole_result_only_if_it_is_outdated(site, version, is_offered):
+    job = create_job(NOON)
+    complete_job(job, NOON, local=2)
+    Job.update(local_version=version, local_pages=2).execute()
+
+    review = site.log_in(TokenScope.SUBMIT).send("jobs/bulk", do="retry", **ticked(job))
+
+    assert (heading(review) != "Nothing to retry") == is_offered
 
 
 def test_review_promises_no_maximum_for_estimated_pages(site):
