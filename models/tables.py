@@ -119,6 +119,18 @@ class ReplacedSubmission(Base):
     raw_sha256 = TextField(null=True)
 
 
+class LocalChoice(Base):
+    """A choice of local mode for bytes that no job stands for (`models.jobs.local_choices`)."""
+
+    sha256 = TextField()
+    tenant = TextField()
+    user_id = UUIDField()
+    chosen_at = UtcField()
+
+    class Meta:
+        primary_key = CompositeKey("sha256", "tenant", "user_id")
+
+
 class Job(Base):
     """One request to parse a document."""
 
@@ -137,7 +149,11 @@ class Job(Base):
     priority = IntegerField()
     """Jobs with a higher priority start first."""
     mode = OptionalEnumField(Mode)
-    """Set if the submission chose a mode."""
+    """Set if the job does not follow the active mode: its request chose one, or it must stay local."""
+    is_kept_local = BooleanField(default=False)
+    """Local mode was chosen for it, so its retries stay local too (`models.jobs.local_choices`)."""
+    documents_only = BooleanField(default=False)
+    """The file is uploaded only if it is a document."""
     split = BooleanField(default=False)
     """The job may run in page ranges, as the budget allows."""
     routing = EnumField(Routing, default=Routing.PROVIDER)
@@ -628,5 +644,5 @@ TABLES = (
     *(RejectedWebhook, RejectionCount),
     *(UploadFile, CompatibleApiCall, JobWebhook),
     *(Erasure, ErasedItem, PendingWrite, StorageChange),
-    *(ReplacedSubmission, Batch, Endpoint, Change, IdempotencyKey),
+    *(ReplacedSubmission, LocalChoice, Batch, Endpoint, Change, IdempotencyKey),
 )

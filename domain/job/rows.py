@@ -54,6 +54,8 @@ class JobRow(Protocol):
     parsed_pages: int | None
     mode: Mode | None
     in_local_mode: bool | None
+    is_kept_local: bool
+    documents_only: bool
     work_key: str | None
     leader_job_id: UUID | None
     reused_from: UUID | None

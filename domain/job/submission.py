@@ -55,6 +55,8 @@ CallbackText = Annotated[
     UrlText, AfterValidator(_check_callback_url), Field(json_schema_extra={"maxLength": MAX_CALLBACK_BYTES})
 ]
 
+_NOT_IN_FINGERPRINT: Final = {"document_id", "correlation_id", "documents_only"}
+"""A repeat may differ in these. The commands add some by themselves, which must not make a repeat a conflict."""
 _EXTENSION = re.compile(r"[a-z0-9]{1,10}")
 _JOINERS: Final = "\u200c\u200d"
 """Invisible, but part of the spelling of Persian and Indic words, and of emoji."""
@@ -81,6 +83,8 @@ class Submission(BaseModel):
         split: parse the document in page ranges as the budget allows, if it does not fit at once.
         routing: `auto` parses easy pages and files locally, for free. Defaults to `PARSEGATE_ROUTING`.
         callback_url: the URL that receives this document's events.
+        documents_only: parse the file locally if it is a private key, JSON, or plain text under a name that is not a
+            document's. The commands set it.
     """
 
     model_config = ConfigDict(extra="forbid", frozen=True, str_strip_whitespace=False)
@@ -103,6 +107,7 @@ class Submission(BaseModel):
     metadata: Metadata = Field(default_factory=dict)
     split: bool = Field(default=False, strict=True)
     routing: Annotated[Routing | None, spelled_as(Routing)] = None
+    documents_only: bool = Field(default=False, strict=True)
     _default_routing: Routing = PrivateAttr(default=Routing.PROVIDER)
     _is_private: bool = PrivateAttr(default=False)
     _has_private_id: bool = PrivateAttr(default=False)
@@ -173,7 +178,7 @@ class Submission(BaseModel):
         # Fields added in later releases are omitted when unset, so that stored fingerprints stay valid.
         unset = {name for name in ("mode", "metadata", "split") if not getattr(self, name)}
         unset |= set() if self.routing is Routing.AUTO else {"routing"}
-        fields = self.model_dump(mode="json", exclude={"document_id", "correlation_id"} | unset)
+        fields = self.model_dump(mode="json", exclude=_NOT_IN_FINGERPRINT | unset)
         fields["content_sha256"] = content_sha256
         return sha256(json.dumps(fields, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
 

@@ -189,6 +189,7 @@ def _job_columns(submission: Submission, document_id: UUID) -> dict[str, Any]:
         "priority": submission.priority,
         "mode": submission.mode,
         "split": submission.split,
+        "documents_only": submission.documents_only,
         "routing": submission.effective_routing,
         "correlation_id": submission.correlation_id or document_id,
         "requested_by": caller_of(submission.correlation_id),

@@ -45,6 +45,7 @@ _INHERITED: Final = (
     "reader_format",
     "split",
     "routing",
+    "documents_only",
 )
 WITHOUT_RESULT: Final = (JobState.FAILED, JobState.REJECTED, JobState.CANCELLED)
 """The final states from which a document can be retried."""

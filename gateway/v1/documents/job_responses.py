@@ -162,6 +162,10 @@ class JobResponse(ResponseModel):
     mode: Mode | None = Field(
         description="The mode that was chosen for this job, or null if it follows the active mode."
     )
+    is_kept_local: bool = Field(
+        description="True if local mode was chosen for this job. Only a request with `upload_local` uploads its file."
+    )
+    documents_only: bool = Field(description="True if the file is uploaded only if it is a document.")
     reused_from: Id | None = Field(description="The job whose result was copied, at no cost. If several, the last.")
     copied_from: list[Id] = Field(description="Every job that pages were copied from, at no cost.")
     redoes: Id | None = Field(description="The earlier job that this one repeats.")
@@ -231,6 +235,8 @@ class JobResponse(ResponseModel):
             parsed_path=job.parsed_path if job.state == JobState.COMPLETED else None,
             parsed_sha256=job.parsed_sha256 if job.state == JobState.COMPLETED else None,
             mode=job.mode,
+            is_kept_local=job.is_kept_local,
+            documents_only=job.documents_only,
             reused_from=job.reused_from,
             copied_from=sources_of(job),
             redoes=job.redoes,

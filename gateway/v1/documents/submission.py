@@ -34,6 +34,7 @@ from parsegate.egress.address_guard import AddressGuard
 
 FIELDS: Final = frozenset(Submission.model_fields) - {"source"}
 """The fields of a submission, besides the file or `source_url`."""
+_FLAGS: Final = frozenset(name for name, field in Submission.model_fields.items() if field.annotation is bool)
 _BOOLEANS: Final = {"true": True, "1": True, "false": False, "0": False, "null": None}
 """Matched without case, because Python's HTTP clients send `True`. PHP's send `1`."""
 
@@ -201,7 +202,7 @@ def _form_value(name: str, texts: Sequence[str]) -> Any:
     try:
         for text in texts:
             check_text(text)
-        if name == "split":
+        if name in _FLAGS:
             return _BOOLEANS.get(texts[0].strip().lower(), texts[0])
         if name in {"options", "metadata", "priority"}:
             return parse_json(texts[0])
