@@ -113,6 +113,12 @@ class Context:
         account = self.flags().exhausted
         return account if account is not None and self.clock() < account.until else None
 
+    def is_local_by_choice(self) -> bool:
+        """Whether the current mode is local because a setting or a switch names it."""
+        settings = self.settings
+        active = self.flags().mode(settings.effective_mode, names_local_mode=settings.names_local_mode)
+        return active.is_local_by_choice and self.mode() is Mode.MOCK
+
     def mode_of(self, job: Job) -> Mode:
         """Return the job's own mode, or else the current one."""
         return job_mode(job) or self.mode()

@@ -357,6 +357,11 @@ class Settings(BaseModel):
         return self.mode or (Mode.REAL if self.api_key is not None else Mode.MOCK)
 
     @property
+    def names_local_mode(self) -> bool:
+        """Whether local mode is this process's choice, and not only the result of a missing API key."""
+        return self.mode is Mode.MOCK
+
+    @property
     def mode_source(self) -> str:
         return "setting" if self.mode is not None else "default"
 

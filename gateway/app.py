@@ -45,6 +45,7 @@ from gateway.v1.admin.tokens import TokenItem, Tokens
 from gateway.v1.documents.actions import JobCancel, JobCancelUnsent, JobRetry
 from gateway.v1.documents.batches import BatchCancel, Batches, BatchItem
 from gateway.v1.documents.erasure import JobErasure
+from gateway.v1.documents.local_choices import LocalChoices
 from gateway.v1.documents.local_only import LocalOnly, LocalOnlySearch
 from gateway.v1.documents.progress import JobEvents
 from gateway.v1.documents.redo import Redo
@@ -188,6 +189,7 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/v1/tokens/{token_id:uuid}": TokenItem(dependencies),
         "/v1/audit": Audit(dependencies),
         "/v1/quote": Quotes(dependencies, counting),
+        "/v1/local-choices": LocalChoices(dependencies),
         "/v1/local-only": LocalOnly(dependencies),
         "/v1/local-only/search": LocalOnlySearch(dependencies),
         "/v1/redo": Redo(dependencies),

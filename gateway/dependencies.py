@@ -16,6 +16,7 @@ from uuid import UUID
 import falcon.asgi
 
 from domain.clock import Clock
+from domain.job.local_choice import EffectiveMode
 from domain.settings import Mode, Settings
 from domain.wire.messages import ActorName, Message
 from gateway.http.auth import bearer_of
@@ -25,6 +26,7 @@ from gateway.http.problems import Problem
 from gateway.http.request_metrics import RequestTimes
 from gateway.http.threads import ElasticPool, run_in
 from gateway.publishing.publisher import Publisher
+from models.admin.runtime_settings import effective_mode
 from models.db.startup import database_url
 from models.jobs.correlation import labels_of, labels_of_job
 from models.storage.store import Store
@@ -92,6 +94,11 @@ class Dependencies:
     def store_status(self) -> StoreStatus:
         """Whether the store accepts uploads, for the dashboard and the metrics."""
         return StoreStatus(self.store, database_url(self.settings), self.monotonic)
+
+    def read_mode(self) -> EffectiveMode:
+        """Read the mode for the work that this gateway receives. Blocks on the database."""
+        settings = self.settings
+        return effective_mode(self.configured_mode, settings.mode_source, names_local_mode=settings.names_local_mode)
 
     async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
         """Run `reader`, which parses `size` bytes or characters of a request.

@@ -88,10 +88,10 @@ def submit(connection: Connection, source: Source, fields: Mapping[str, Any]) ->
     return (yield from _with_details(connection, job))
 
 
-def retry(connection: Connection, job_id: JobId, tier: str | None, request_id: str | None) -> Operation[Job]:
+def retry(connection: Connection, job_id: JobId, fields: Mapping[str, Any], request_id: str | None) -> Operation[Job]:
     options: dict[str, Any] = {}
-    if tier is not None:
-        options["json"] = {"tier": tier}
+    if body := {name: value for name, value in fields.items() if value is not None}:
+        options["json"] = body
     if request_id is not None:
         options["headers"] = {"Correlation-Id": str(request_id)}
     # The server answers a repeated retry with the same new job.

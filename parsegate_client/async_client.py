@@ -138,12 +138,15 @@ class AsyncClient:
         """Cancel a job only if that is free. Raises `Conflict` if the provider has it, or it has ended."""
         return await self._run(_jobs.cancel_unsent(self._connection, job_id))
 
-    async def retry(self, job_id: JobId, *, tier: str | None = None, request_id: str | None = None) -> Job:
+    async def retry(
+        self, job_id: JobId, *, tier: str | None = None, request_id: str | None = None, **fields: Any
+    ) -> Job:
         """Create a new job (billable) for a document whose job ended without a result, optionally on another tier.
 
         `request_id` is a UUID for the request's `Correlation-Id` header. It does not change the job's correlation id.
+        If local mode was chosen for the document, the retry stays local unless `fields` has ``upload_local=True``.
         """
-        return await self._run(_jobs.retry(self._connection, job_id, tier, request_id))
+        return await self._run(_jobs.retry(self._connection, job_id, {"tier": tier, **fields}, request_id))
 
     async def result(self, job_id: JobId, *, include: Collection[Part] = ()) -> Result:
         """Get a job's result. `include` adds any of `items`, `metadata`, `forms` and the list of `artifacts`."""

@@ -168,12 +168,13 @@ class Client:
         """Cancel a job only if that is free. Raises `Conflict` if the provider has it, or it has ended."""
         return self._run(_jobs.cancel_unsent(self._connection, job_id))
 
-    def retry(self, job_id: JobId, *, tier: str | None = None, request_id: str | None = None) -> Job:
+    def retry(self, job_id: JobId, *, tier: str | None = None, request_id: str | None = None, **fields: Any) -> Job:
         """Create a new job (billable) for a document whose job ended without a result, optionally on another tier.
 
         `request_id` is a UUID for the request's `Correlation-Id` header. It does not change the job's correlation id.
+        If local mode was chosen for the document, the retry stays local unless `fields` has ``upload_local=True``.
         """
-        return self._run(_jobs.retry(self._connection, job_id, tier, request_id))
+        return self._run(_jobs.retry(self._connection, job_id, {"tier": tier, **fields}, request_id))
 
     def result(self, job_id: JobId, *, include: Collection[Part] = ()) -> Result:
         """Get a job's result. `include` adds any of `items`, `metadata`, `forms` and the list of `artifacts`.

@@ -123,7 +123,7 @@ def _is_outdated(letter: DeadLetter, job: Job) -> bool:
 
 def _fail(context: Context, submission: Submission, error: Permanent, placeholder_id: UUID | None = None) -> bool:
     now = context.clock()
-    submission = submission.with_default_routing(context.settings.routing)
+    submission = submission.received_with(context.settings)
     try:
         with transaction():
             accepted = records.accept_submission(

@@ -54,7 +54,7 @@ def submit_document(context: Context, submission: Submission) -> None:
         StoreUnavailable: the submission is not durable, so the message must not be acknowledged.
     """
     now = context.clock()
-    submission = submission.with_default_routing(context.settings.routing)
+    submission = submission.received_with(context.settings)
     accepted = records.accept_submission(
         submission, initiator=SUBMITTER, now=now, due_at=now + FETCH_LEASE, corrects=Corrects.IF_NEW
     )
@@ -62,7 +62,8 @@ def submit_document(context: Context, submission: Submission) -> None:
     job = accepted.job
     if job.reason == DEAD_SUBMISSION and job.replaced_by is None:
         # The job failed only because this message had been dead-lettered.
-        job = create_retry(job, initiator=SUBMITTER, token=job.token, now=now, due_at=now + LEASE)
+        due_at = now + LEASE
+        job = create_retry(job, initiator=SUBMITTER, token=job.token, now=now, due_at=due_at, settings=context.settings)
         snapshot = get_snapshot(job.job_id)
     elif _is_source_corrected(context, job):
         now = context.clock()

@@ -9,6 +9,7 @@ from uuid import UUID
 
 from domain.job.callers import Caller
 from domain.job.states import AttemptState, JobState, Provenance
+from domain.settings import Mode
 
 
 class DocumentColumns(TypedDict, total=False):
@@ -24,6 +25,8 @@ class JobColumns(TypedDict, total=False):
 
     state: JobState
     tags: Sequence[str]
+    mode: Mode
+    is_kept_local: bool
     joined_by: Caller
     pages: int | None
     pages_guessed: bool

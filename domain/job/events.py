@@ -275,7 +275,10 @@ class MarkedLocalOnly(Event):
 
 
 class IngestStarted(Event):
-    """An unsent attempt gets its result for free. `pages` is the page limit that a salvaged result was made under."""
+    """An unsent attempt gets its result for free. `pages` is the page limit that a salvaged result was made under.
+
+    `is_local_by_choice` means that local mode was chosen while the job waited. It then stays local.
+    """
 
     attempt_id: UUID
     provenance: Provenance
@@ -284,6 +287,7 @@ class IngestStarted(Event):
     due_at: datetime
     pages: int | None = None
     in_local_mode: bool = False
+    is_local_by_choice: bool = False
 
 
 class ResultStored(Event):

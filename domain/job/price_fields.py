@@ -16,6 +16,7 @@ from domain.spelling import canonical_name, parse_boolean
 from domain.wire.strict_json import parse_json
 
 _SUBMISSION_FIELDS: Final = {"tier", "options", "split", "routing", "mode", "configuration", "dry_run"}
+_LOCAL_FIELDS: Final = {"keep_local", "only_if_local", "upload_local", "documents_only"}
 _DOCUMENT_FIELDS: Final = {"file", "file_id", "source", "source_url", "input_url"}
 _PAGE_FIELDS: Final = {"pages", "max_pages", "target_pages"}
 _READER_FIELDS: Final = {
@@ -31,7 +32,12 @@ _READER_FIELDS: Final = {
 }
 _TAG_FIELDS: Final = {"tag", "tags"}
 PRICE_FIELDS: Final = frozenset(
-    _SUBMISSION_FIELDS | _DOCUMENT_FIELDS | _PAGE_FIELDS | _READER_FIELDS | ALLOWED_OPTIONS - {"version"}
+    _SUBMISSION_FIELDS
+    | _LOCAL_FIELDS
+    | _DOCUMENT_FIELDS
+    | _PAGE_FIELDS
+    | _READER_FIELDS
+    | ALLOWED_OPTIONS - {"version"}
 )
 """The names with which a caller chooses what is parsed and at what rate, in any of the APIs."""
 
@@ -59,6 +65,7 @@ def submission_terms(submission: Submission) -> dict[str, Any]:
         routing=submission.effective_routing,
         mode=submission.mode,
     )
+    terms |= {name: getattr(submission, name) for name in _LOCAL_FIELDS}
     return terms | {"source": submission.source, "source_url": submission.source, "tags": submission.tags}
 
 

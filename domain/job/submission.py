@@ -17,10 +17,11 @@ from domain.config.values import MAX_CALLBACK_BYTES
 from domain.ids import DEFAULT_TENANT as DEFAULT_TENANT
 from domain.ids import NO_USER as NO_USER
 from domain.ids import CallerId, external_id, internal_id, private_id
+from domain.job.local_choice import LocalFlags
 from domain.job.local_only import with_intended_local_only_tag
 from domain.job.metadata import Metadata
 from domain.money.pricing import DEFAULT_TIER, OPTIONS_SCHEMA, TIERS
-from domain.settings import Mode, Routing
+from domain.settings import Mode, Routing, Settings
 from domain.spelling import spelled_as
 
 MAX_NAME: Final = 255
@@ -55,7 +56,10 @@ CallbackText = Annotated[
     UrlText, AfterValidator(_check_callback_url), Field(json_schema_extra={"maxLength": MAX_CALLBACK_BYTES})
 ]
 
-_NOT_IN_FINGERPRINT: Final = {"document_id", "correlation_id", "documents_only"}
+_NOT_IN_FINGERPRINT: Final = {
+    *("document_id", "correlation_id"),
+    *("keep_local", "only_if_local", "upload_local", "documents_only"),
+}
 """A repeat may differ in these. The commands add some by themselves, which must not make a repeat a conflict."""
 _EXTENSION = re.compile(r"[a-z0-9]{1,10}")
 _JOINERS: Final = "\u200c\u200d"
@@ -76,13 +80,17 @@ class Submission(BaseModel):
         options: LlamaParse parse options, such as `page_ranges`. Options without a published price are rejected.
         tenant: the tenant that budgets, usage and access apply to.
         priority: from -100 to 100. Jobs with a higher priority start first.
-        mode: overrides the active mode for this job. Requires an admin token, so a message cannot set it.
+        mode: overrides the active mode for this job. Any token or message may ask for `mock`, which is local mode.
+            The others require an admin token.
         tags: labels for the usage report. With `local-only`, the document is parsed locally and never uploaded.
         metadata: up to 50 string pairs of your own, returned on the job and its events. In a form, JSON text.
         correlation_id: an id that is included in the job's log lines and events.
         split: parse the document in page ranges as the budget allows, if it does not fit at once.
         routing: `auto` parses easy pages and files locally, for free. Defaults to `PARSEGATE_ROUTING`.
         callback_url: the URL that receives this document's events.
+        keep_local: choose local mode. Unlike `mode`, it does not make a repeated request a different one.
+        only_if_local: refuse the submission unless the server is in local mode, and keep the job local if it is.
+        upload_local: if this repeats a document that was parsed in local mode, retry it with LlamaParse.
         documents_only: parse the file locally if it is a private key, JSON, or plain text under a name that is not a
             document's. The commands set it.
     """
@@ -107,8 +115,11 @@ class Submission(BaseModel):
     metadata: Metadata = Field(default_factory=dict)
     split: bool = Field(default=False, strict=True)
     routing: Annotated[Routing | None, spelled_as(Routing)] = None
+    keep_local: bool = Field(default=False, strict=True)
+    only_if_local: bool = Field(default=False, strict=True)
+    upload_local: bool = Field(default=False, strict=True)
     documents_only: bool = Field(default=False, strict=True)
-    _default_routing: Routing = PrivateAttr(default=Routing.PROVIDER)
+    _receiver_settings: Settings | None = PrivateAttr(default=None)
     _is_private: bool = PrivateAttr(default=False)
     _has_private_id: bool = PrivateAttr(default=False)
     _earlier_tags: tuple[str, ...] = PrivateAttr(default=())
@@ -118,10 +129,10 @@ class Submission(BaseModel):
     def _add_intended_tag(cls, tags: tuple[str, ...]) -> tuple[str, ...]:
         return with_intended_local_only_tag(tags)
 
-    def with_default_routing(self, routing: Routing) -> Submission:
-        """A copy that falls back on `routing`. Its fingerprint is the same, so a repeat survives a changed setting."""
+    def received_with(self, settings: Settings) -> Submission:
+        """A copy that falls back on a process's settings. Its fingerprint is the same, so a repeat survives them."""
         copy = self.model_copy()
-        copy._default_routing = routing
+        copy._receiver_settings = settings
         return copy
 
     def with_earlier_tags(self, tags: tuple[str, ...]) -> Submission:
@@ -148,9 +159,20 @@ class Submission(BaseModel):
         return self.user_uuid if self._is_private else None
 
     @property
+    def receiver_settings(self) -> Settings | None:
+        """The settings of the gateway or worker that received it."""
+        return self._receiver_settings
+
+    @property
+    def local_flags(self) -> LocalFlags:
+        """What it says about local mode, besides `mode`."""
+        return LocalFlags(keep_local=self.keep_local, only_if_local=self.only_if_local, upload_local=self.upload_local)
+
+    @property
     def effective_routing(self) -> Routing:
         """The request's own routing, or else the default."""
-        return self.routing or self._default_routing
+        settings = self._receiver_settings
+        return self.routing or (Routing.PROVIDER if settings is None else settings.routing)
 
     @property
     def document_uuid(self) -> UUID:

@@ -28,6 +28,7 @@ from domain.job.states import ATTEMPT_FINAL, FINAL, UNSENT, WAITING, AttemptStat
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
 from domain.money.settlement import DriftKind
 from domain.result.missing_files import awaits_files, has_missing_files
+from domain.settings import Mode
 from domain.wire.events import EventType
 
 RECHECK_AFTER: Final = timedelta(seconds=60)
@@ -317,6 +318,9 @@ def _ingest_started(event: events.IngestStarted, change: Change) -> None:
     _post(change, attempt, "release", "parsed locally" if event.provenance is Provenance.MOCK else "already paid for")
     if event.provenance is Provenance.MOCK:
         change.job["in_local_mode"] = event.in_local_mode
+    if event.is_local_by_choice:
+        change.job["mode"] = Mode.MOCK
+        change.job["is_kept_local"] = True
     if event.pages is not None:
         change.job["pages"] = event.pages
 

@@ -20,6 +20,7 @@ from domain.errors import RequestRejected
 from domain.job.options import restore_empty_sections
 from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import Submission
+from domain.settings import Mode
 from domain.wire.strict_json import parse_json, write_json
 from domain.wire.webhook_003 import MAX_003_FIELD_CHARS, Status003
 
@@ -290,14 +291,21 @@ def check_payload(spec: ActorSpec, kwargs: object, *, prefix: str = "kwargs.") -
         payload = read_submission(kwargs) if spec.payload is Submission else spec.payload.model_validate(kwargs)
     except ValidationError as error:
         raise MessageRefused(describe_validation_error(error)) from None
-    if isinstance(payload, Submission) and payload.source is None:
-        raise MessageRefused(f"{prefix}source is required; set it to the document's URL")
-    if isinstance(payload, Submission) and payload.mode is not None:
-        raise MessageRefused(f"{prefix}mode is not allowed in a message; set it over HTTP with an admin token")
+    if isinstance(payload, Submission):
+        _check_submission(payload, prefix)
     try:
         return payload.model_dump(mode="json", exclude_unset=True)
     except (ValueError, RecursionError, OverflowError) as error:
         raise MessageRefused(f"kwargs cannot be serialized as JSON: {type(error).__name__}") from None
+
+
+def _check_submission(submission: Submission, prefix: str) -> None:
+    if submission.source is None:
+        raise MessageRefused(f"{prefix}source is required; set it to the document's URL")
+    if submission.mode not in (None, Mode.MOCK):
+        raise MessageRefused(f"{prefix}mode can only be mock in a message; set another over HTTP with an admin token")
+    if submission.only_if_local or submission.upload_local:
+        raise MessageRefused(f"{prefix}only_if_local and upload_local are not allowed in a message; use HTTP")
 
 
 def read_submission(fields: Mapping[str, Any]) -> Submission:

@@ -21,7 +21,6 @@ from gateway.resource import Service
 from gateway.v1.money.local_pages import TIME_LIMIT_S, UNCLASSIFIED, LocalPageCounter
 from gateway.v1.money.page_counts import Counted, PageCounter
 from gateway.v1.money.quote import check_fits
-from models.admin.runtime_settings import effective_mode
 from models.jobs.known_pages import plan_submission
 from models.money.headroom import free_without_headroom
 
@@ -74,7 +73,7 @@ class BudgetPrecheck(Service):
             raise Problem(402, "budget_exhausted", f"The budget is exhausted: {reason}")
 
     def _is_free(self, submission: Submission) -> bool:
-        return (own_mode(submission) or effective_mode(self._dependencies.configured_mode).mode) is Mode.MOCK
+        return (own_mode(submission) or self._dependencies.read_mode().mode) is Mode.MOCK
 
     def _plan(self, submission: Submission, upload: Upload, counted: Counted) -> Plan:
         return plan_submission(

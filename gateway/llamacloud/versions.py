@@ -18,7 +18,6 @@ from gateway.http.threads import run_in
 from gateway.openapi.description import json_response
 from gateway.resource import Resource, operation, requires
 from models.admin.parser_versions import read_versions
-from models.admin.runtime_settings import effective_mode
 from models.admin.tokens import TokenScope
 
 REFRESH_WAIT_S: Final = 3.0
@@ -67,5 +66,5 @@ class ParseVersions(Resource):
     def _read(self) -> tuple[Mapping[str, object], bool]:
         stored = read_versions()
         is_due = stored.is_due(self._clock())
-        is_mock = effective_mode(self._dependencies.configured_mode).mode is Mode.MOCK
+        is_mock = self._dependencies.read_mode().mode is Mode.MOCK
         return stored.versions or FALLBACK, is_due and not is_mock

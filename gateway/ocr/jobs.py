@@ -30,7 +30,6 @@ from gateway.ocr.users import named_user
 from gateway.resource import Service
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY, accept_upload, first_step
 from gateway.v1.documents.submission import SubmissionValidator
-from models.admin.runtime_settings import effective_mode
 from models.admin.tokens import Bearer
 from models.jobs.duplicates import has_fresh_pages
 from models.jobs.idempotency import create_once, find_call_job
@@ -89,21 +88,33 @@ class OcrJobs(Service):
         call = _call_hash(bearer, submission, work, expects_local)
         first_id = find_call_job(call, now)
         earlier = None if first_id is None else _latest_job_for_same_file(get_job(first_id))
-        if earlier is not None and suits_routing(earlier, submission.effective_routing):
+        if earlier is not None and self._suits(earlier, submission):
             if self._answers_repeat(earlier, work, expects_local, now):
                 return Submitted(earlier, expects_local), False
             if work.upload is not None and earlier.state != JobState.COMPLETED:
                 # A retry stores no second file, and keeps the pages that were paid for.
                 retry = create_retry(
-                    earlier, initiator=bearer.name, token=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY
+                    earlier,
+                    initiator=bearer.name,
+                    token=bearer.name,
+                    now=now,
+                    due_at=now + FIRST_CHECK_DELAY,
+                    settings=self._settings,
                 )
                 return Submitted(get_job(retry.job_id), expects_local), True
         job_id, is_new = self._create(call, submission, work, user.name, bearer.name, first_id)
         return Submitted(get_job(job_id), expects_local), is_new
 
+    def _suits(self, earlier: Job, submission: Submission) -> bool:
+        """Whether an earlier job fits the request's routing and the current mode. Its retry would stay local too."""
+        was_made_local = earlier.mode is Mode.MOCK and submission.mode is None
+        if was_made_local and self._dependencies.read_mode().mode is not Mode.MOCK:
+            return False
+        return suits_routing(earlier, submission.effective_routing)
+
     def _expects_local(self, model: str) -> bool:
         if model == Model.DEFAULT:
-            return effective_mode(self._dependencies.configured_mode).mode is Mode.MOCK
+            return self._dependencies.read_mode().mode is Mode.MOCK
         return model == Model.LOCAL
 
     def _submission(self, req: falcon.asgi.Request, work: Work, user_id: object) -> Submission:
@@ -120,7 +131,6 @@ class OcrJobs(Service):
         }
         submission = self._validator.validate(req, fields)
         if work.model == Model.LOCAL:
-            # Choosing a mode takes an admin token elsewhere, but this one can only save money.
             local_only = {"mode": Mode.MOCK, "routing": Routing.PROVIDER, "tags": (LOCAL_ONLY_TAG,)}
             return submission.model_copy(update=local_only)
         return submission

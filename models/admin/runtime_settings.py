@@ -12,6 +12,7 @@ from uuid import uuid4
 from peewee import fn
 
 from domain.clock import format_utc, parse_utc
+from domain.job.local_choice import EffectiveMode
 from domain.settings import Mode, Settings
 from models.admin.audit_log import ChangeKind, find_last_change, record_change
 from models.db.compiled_queries import Prepared
@@ -24,16 +25,9 @@ CACHE_S: Final = 0.5
 RESTORED: Final = "restored"
 CREDIT_OUTAGE: Final = "credit_outage"
 _LEFT_LOCAL_MODE: Final = "left_local_mode"
+_WORKERS_CHOSE_LOCAL: Final = "workers_chose_local"
 _CHANGED_BY_START: Final = "a worker's start"
 _WORKERS_MODE_LOCK: Final = 0x6D6F6465
-
-
-@dataclass(frozen=True)
-class EffectiveMode:
-    """The effective mode, and a description of where it was set."""
-
-    mode: Mode
-    source: str
 
 
 @dataclass(frozen=True)
@@ -50,15 +44,24 @@ class Flags:
 
     rows: Mapping[str, Setting]
 
-    def mode(self, configured: Mode, source: str = "setting") -> EffectiveMode:
-        """Return the workers' mode. `configured` and its `source` count only if no worker has ever started."""
-        workers, switch = self.rows.get("workers_mode"), self.rows.get("mode")
-        if workers is not None and workers.value != configured.value:
-            configured, source = Mode(workers.value), "the workers' setting"
-        if switch is None or switch.value["over"] != configured.value:
-            return EffectiveMode(configured, source)
-        source = f"set by {switch.changed_by} at {switch.changed_at:%Y-%m-%d %H:%M:%S} UTC"
-        return EffectiveMode(Mode(switch.value["mode"]), source)
+    def mode(self, configured: Mode, source: str = "setting", *, names_local_mode: bool = False) -> EffectiveMode:
+        """Return the mode for a process. `configured` and its `source` count only if no worker has ever started.
+
+        With `names_local_mode`, the process's own setting chooses local mode for the work that it receives. Only a
+        switch that was made to override such a setting beats that.
+        """
+        workers = self.rows.get("workers_mode")
+        of_workers = configured if workers is None else Mode(workers.value)
+        switch = self.rows.get("mode")
+        if switch is not None and _applies(switch, of_workers, names_local_mode=names_local_mode):
+            mode = Mode(switch.value["mode"])
+            source = f"set by {switch.changed_by} at {switch.changed_at:%Y-%m-%d %H:%M:%S} UTC"
+            return EffectiveMode(mode, source, is_local_by_choice=mode is Mode.MOCK)
+        if names_local_mode:
+            return EffectiveMode(Mode.MOCK, source, is_local_by_choice=True)
+        if of_workers is not configured:
+            source = "the workers' setting"
+        return EffectiveMode(of_workers, source, is_local_by_choice=_WORKERS_CHOSE_LOCAL in self.rows)
 
     @property
     def exhausted(self) -> Exhausted | None:
@@ -89,6 +92,14 @@ class Flags:
         return self.is_frozen or ChangeKind.ORPHAN_JOB in self.rows
 
 
+def _applies(switch: Setting, of_workers: Mode, *, names_local_mode: bool) -> bool:
+    """Whether a run-time switch decides a process's mode."""
+    if switch.value["mode"] == Mode.MOCK:
+        return True
+    overrides_local_setting = of_workers is Mode.MOCK or switch.value.get("gateway") == Mode.MOCK
+    return switch.value["over"] == of_workers and (overrides_local_setting or not names_local_mode)
+
+
 def read_flags() -> Flags:
     """Read all flags in one statement. Workers use the cached `Context.flags`."""
     with reading():
@@ -101,9 +112,8 @@ def _flags_query() -> Any:
         Change.change_id == first_orphan
     )
     settings = Setting.select(Setting.name, Setting.value, Setting.changed_at, Setting.changed_by)
-    return settings.where(Setting.name.in_(["mode", "workers_mode", "account", CREDIT_OUTAGE, RESTORED])).union_all(
-        orphan
-    )
+    names = ["mode", "workers_mode", _WORKERS_CHOSE_LOCAL, "account", CREDIT_OUTAGE, RESTORED]
+    return settings.where(Setting.name.in_(names)).union_all(orphan)
 
 
 _FLAGS: Final[Prepared[Setting]] = Prepared(_flags_query)
@@ -131,20 +141,18 @@ def configure_mode(
     """
     with transaction():
         advisory_lock(_WORKERS_MODE_LOCK)  # Workers start together, and one change gets one entry in the audit log.
-        switch = find_setting("mode")
-        if switch is None and workers_mode() is configured:
-            return
         later = find_last_change(ChangeKind.MODE, "mode", after=started_at or now, until=now)
         if later is not None and later.initiator == _CHANGED_BY_START:
             return
+        _record_workers_choice(is_explicit and configured is Mode.MOCK, now)
+        switch = find_setting("mode")
+        if switch is None and workers_mode() is configured:
+            return
         before = effective_mode(configured).mode
-        survives = switch is not None and _survives_start(switch, configured, is_explicit=is_explicit)
-        keeps_switch = survives or later is not None
+        keeps_switch = switch is not None and (later is not None or _survives_start(switch, configured))
         put_setting("workers_mode", configured.value, "worker", now)
         if switch is not None and keeps_switch:
-            baseline = configured if is_explicit else _baseline(switch)
-            value = switch.value | {"over": configured.value, "baseline": baseline.value}
-            put_setting("mode", value, switch.changed_by, switch.changed_at)
+            put_setting("mode", switch.value | {"over": configured.value}, switch.changed_by, switch.changed_at)
             return
         if switch is not None:
             switch.delete_instance()
@@ -152,35 +160,27 @@ def configure_mode(
             _record_mode_change(before, configured, _CHANGED_BY_START, now)
 
 
-def _survives_start(switch: Setting, configured: Mode, *, is_explicit: bool) -> bool:
-    """Whether a run-time switch still applies once a worker has started in the `configured` mode."""
-    # A switch made before the first worker started applies to that worker too.
-    if workers_mode() in {None, configured}:
-        return True
-    if switch.value["mode"] != Mode.MOCK:
-        return False
-    # Leaving local mode uploads documents, so an API key that comes or goes is not enough.
-    asks_for_provider = is_explicit and configured is not Mode.MOCK
-    return not asks_for_provider or configured is _baseline(switch)
+def _record_workers_choice(is_local_by_choice: bool, now: datetime) -> None:
+    if is_local_by_choice:
+        put_setting(_WORKERS_CHOSE_LOCAL, {}, "worker", now, replace=False)
+    else:
+        Setting.delete().where(Setting.name == _WORKERS_CHOSE_LOCAL).execute()
 
 
-def _baseline(switch: Setting) -> Mode:
-    """The workers' mode, ignoring the starts without PARSEGATE_MODE since the switch.
+def _survives_start(switch: Setting, configured: Mode) -> bool:
+    """Whether a run-time switch still applies once a worker has started in the `configured` mode.
 
-    After such a start, the workers' unchanged PARSEGATE_MODE would otherwise look like a new one.
+    Only another switch ends one to local mode. A switch made before the first worker started applies to that one too.
     """
-    return Mode(switch.value.get("baseline", switch.value["over"]))
+    return switch.value["mode"] == Mode.MOCK or workers_mode() in {None, configured}
 
 
 def set_mode(mode: Mode, configured: Mode, *, initiator: str, now: datetime) -> None:
-    """Switch the mode of every process. `configured` counts only if no worker has ever started."""
+    """Switch the mode of every process. `configured` is the gateway's mode."""
     with transaction():
         advisory_lock(_WORKERS_MODE_LOCK)  # A starting worker must not write the previous switch back.
         before = effective_mode(configured).mode
-        value = {"mode": mode.value, "over": (workers_mode() or configured).value}
-        previous = find_setting("mode")
-        if previous is not None and previous.value["mode"] == mode:
-            value["baseline"] = _baseline(previous).value  # Repeating a switch must not weaken it.
+        value = {"mode": mode.value, "over": (workers_mode() or configured).value, "gateway": configured.value}
         put_setting("mode", value, initiator, now)
         _record_mode_change(before, mode, initiator, now)
 
@@ -198,9 +198,16 @@ def left_local_mode_at() -> datetime | None:
     return None if row is None else row.changed_at
 
 
-def effective_mode(configured: Mode, source: str = "setting") -> EffectiveMode:
+def effective_mode(configured: Mode, source: str = "setting", *, names_local_mode: bool = False) -> EffectiveMode:
     """Read `Flags.mode` from the database."""
-    return read_flags().mode(configured, source)
+    return read_flags().mode(configured, source, names_local_mode=names_local_mode)
+
+
+def mode_of_process(settings: Settings | None) -> EffectiveMode:
+    """Read the mode for the work that a process with these settings receives. Without them, only the stored one."""
+    if settings is None:
+        return effective_mode(Mode.REAL)
+    return effective_mode(settings.effective_mode, settings.mode_source, names_local_mode=settings.names_local_mode)
 
 
 def mode_after_start(settings: Settings) -> Mode:
@@ -208,7 +215,7 @@ def mode_after_start(settings: Settings) -> Mode:
     configured = settings.effective_mode
     with reading():
         switch = find_setting("mode")
-    if switch is not None and _survives_start(switch, configured, is_explicit=settings.mode is not None):
+    if switch is not None and _survives_start(switch, configured):
         return Mode(switch.value["mode"])
     return configured
 

@@ -49,7 +49,13 @@ def mark_tag_automatic(document_id: UUID) -> None:
 
 def find_by_content(hashes: Sequence[str], reach: Reach) -> list[Job]:
     """The latest job of each document in reach that has one of these SHA-256 hashes and is not deleted."""
-    return _latest_jobs(fn.COALESCE(Document.raw_sha256, Document.pending_sha256).in_(hashes), reach)
+    return _latest_jobs(content_hash().in_(hashes), reach)
+
+
+def find_tagged_contents(hashes: Sequence[str], reach: Reach) -> set[str]:
+    """Those of the SHA-256 hashes that belong to a document in reach that has the tag and is not deleted."""
+    tagged = _latest_jobs(content_hash().in_(hashes) & is_local_only(), reach)
+    return {str(job.document.content_sha256) for job in tagged if is_protected(job)}
 
 
 def find_by_source(urls: Sequence[str], reach: Reach) -> list[Job]:
@@ -72,15 +78,29 @@ def _latest_jobs(condition: Any, reach: Reach) -> list[Job]:
 
 def uploaded_documents(document_ids: Sequence[UUID]) -> set[UUID]:
     """Those of the documents whose upload to the provider has begun, or that have pages from the provider."""
-    upload = Attempt.select().where(Attempt.job == Job.job_id, Attempt.base_url.is_null(False))
-    has_provider_pages = Job.provenance.in_(list(FROM_PROVIDER)) | (Job.paid_pages > 0) | (Job.copied_pages > 0)
-    query = Job.select(Job.document).where(fn.EXISTS(upload) | has_provider_pages)
+    query = Job.select(Job.document).where(was_uploaded())
     with reading():
         return {
             job.document_id
             for some in chunked(document_ids, IDS_PER_QUERY)
             for job in query.where(Job.document.in_(some))
         }
+
+
+def content_hash() -> Any:
+    """The SQL expression for `Document.content_sha256`, which has an index."""
+    return fn.COALESCE(Document.raw_sha256, Document.pending_sha256)
+
+
+def has_provider_pages() -> Any:
+    """The SQL condition that a job has stored pages from the provider."""
+    return Job.provenance.in_(list(FROM_PROVIDER)) | (Job.paid_pages > 0) | (Job.copied_pages > 0)
+
+
+def was_uploaded() -> Any:
+    """The SQL condition that a job's upload has begun, or that it has pages from the provider."""
+    upload = Attempt.select().where(Attempt.job == Job.job_id, Attempt.base_url.is_null(False))
+    return fn.EXISTS(upload) | has_provider_pages()
 
 
 def is_local_only() -> Any:

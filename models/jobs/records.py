@@ -13,13 +13,17 @@ from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
 from domain.errors import NotFound, RequestConflict
 from domain.ids import external_id
 from domain.job.callers import caller_of
+from domain.job.local_choice import JobMode, choose_job_mode
 from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag, with_local_only_tag
 from domain.job.states import JobState
 from domain.job.submission import Submission, raw_path
 from domain.job.transitions import CRASH
+from domain.settings import Mode
+from models.admin.runtime_settings import mode_of_process
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import is_postgres, reading, transaction, writing
 from models.jobs.corrections import Corrects, find_replaced_job, replace_submission, why_not_correctable
+from models.jobs.local_choices import record_replaced_choice
 from models.jobs.local_only import protect_document
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import create_first_job, create_job
@@ -73,6 +77,7 @@ def accept_submission(
 
     Raises:
         RequestConflict: the `document_id` was deleted, or belongs to a different submission that cannot be corrected.
+            Also if the submission has `only_if_local`, and its job would not be local.
         StorageQuotaExceeded: `quotas` leaves no room for the file.
     """
     document_id = placeholder_id or submission.document_uuid
@@ -187,7 +192,7 @@ def _job_columns(submission: Submission, document_id: UUID) -> dict[str, Any]:
         "options": submission.options,
         "tags": list(submission.tags),
         "priority": submission.priority,
-        "mode": submission.mode,
+        **_mode_of_new_job(submission)._asdict(),
         "split": submission.split,
         "documents_only": submission.documents_only,
         "routing": submission.effective_routing,
@@ -195,6 +200,12 @@ def _job_columns(submission: Submission, document_id: UUID) -> dict[str, Any]:
         "requested_by": caller_of(submission.correlation_id),
         "callback_url": submission.callback_url,
     }
+
+
+def _mode_of_new_job(submission: Submission) -> JobMode:
+    """The mode is read without a cache, so that a switch binds the very next submission."""
+    active = mode_of_process(submission.receiver_settings)
+    return choose_job_mode(submission.mode, submission.local_flags, active)
 
 
 def _lock_latest_job(document_id: UUID, submission: Submission) -> Job:
@@ -207,7 +218,7 @@ def _lock_latest_job(document_id: UUID, submission: Submission) -> Job:
 def _repeated_job(last: Job, submission: Submission, content_sha256: str | None, corrects: Corrects) -> Job | None:
     """The job of the submission that this one repeats, or None if it is a correction. Raises `RequestConflict`."""
     # The fingerprint does not tell `provider` from a default, which may have been `auto`.
-    if submission.repeats(last.document.request_sha256, content_sha256) and submission.routing in (None, last.routing):
+    if _is_same_request(last, submission, content_sha256) and submission.routing in (None, last.routing):
         return last
     obstacle = "Use another document_id." if corrects is Corrects.NEVER else why_not_correctable(last, submission)
     if obstacle is None and corrects is Corrects.ALWAYS:
@@ -223,6 +234,15 @@ def _repeated_job(last: Job, submission: Submission, content_sha256: str | None,
         f"Document {submission.document_id} was already submitted with different content, options or metadata. "
         f"{obstacle}"
     )
+
+
+def _is_same_request(last: Job, submission: Submission, content_sha256: str | None) -> bool:
+    """Whether a submission repeats its document's. How either of them chose local mode does not matter."""
+    is_local_again = submission.mode is Mode.MOCK and last.mode is Mode.MOCK
+    variants = [submission]
+    if is_local_again or submission.keep_local or submission.upload_local:
+        variants += [submission.model_copy(update={"mode": mode}) for mode in (None, Mode.MOCK)]
+    return any(variant.repeats(last.document.request_sha256, content_sha256) for variant in variants)
 
 
 def _is_same_document(last: Job, submission: Submission, content_sha256: str | None) -> bool:
@@ -245,6 +265,7 @@ def _correct(
     columns = {**job_columns, "redoes": last.job_id, "created_at": time_after(last, now)}
     if has_local_only_tag(last.tags):
         columns["tags"] = with_local_only_tag(columns["tags"])
+    record_replaced_choice(last, now)
     job = create_job(
         last.document, columns, initiator=initiator, why=f"correction of job {last.job_id}", now=now, due_at=due_at
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
@@ -13,18 +14,22 @@ from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
 from domain.job.callers import Caller
 from domain.job.coverage import inherited_pages, remaining_pages, retryable_pages
 from domain.job.documents import ENCODED_TEXT
+from domain.job.encoded_text import is_encoded_text
 from domain.job.fallback import has_mock_pages
+from domain.job.local_choice import NO_FLAGS, JobMode, LocalFlags
 from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import has_earlier_version
 from domain.job.options import check_options
 from domain.job.page_sets import PageSet
 from domain.job.states import ATTEMPT_FINAL, JobState, Provenance
-from domain.settings import Mode
+from domain.settings import Mode, Settings
 from domain.wire.dead_letters import REFUSED_SUBMISSIONS
+from models.admin.runtime_settings import mode_of_process
 from models.admin.tokens import is_private_token
 from models.db.database import reading, transaction
 from models.jobs.attempts import active_attempt
 from models.jobs.corrections import expect_new_file, of_same_submission
+from models.jobs.local_choices import mode_for_retry
 from models.jobs.local_only import is_local_only
 from models.jobs.records import get_job, latest_job, lock_document, time_after
 from models.jobs.repeats import record_repeat
@@ -51,12 +56,50 @@ WITHOUT_RESULT: Final = (JobState.FAILED, JobState.REJECTED, JobState.CANCELLED)
 """The final states from which a document can be retried."""
 
 
-def find_fallback_jobs(limit: int, *, only_fallbacks: bool = False, after: Job | None = None) -> Sequence[Job]:
+@dataclass(frozen=True, kw_only=True)
+class RedoSelection:
+    """Which results a redo replaces.
+
+    Attributes:
+        only_fallbacks: leave out those that were, or may have been, meant to be local.
+        upload_local: include those for which local mode was chosen.
+        job_ids: if there are any, only the documents of these jobs.
+        since: only the jobs that were submitted from then on.
+    """
+
+    only_fallbacks: bool = False
+    upload_local: bool = False
+    job_ids: Sequence[UUID] = ()
+    since: datetime | None = None
+
+
+ALL_RESULTS: Final = RedoSelection()
+
+
+def find_fallback_jobs(limit: int, selection: RedoSelection = ALL_RESULTS, *, after: Job | None = None) -> list[Job]:
     """Completed jobs with `mock` pages that may be uploaded and have not been re-parsed, oldest first.
 
-    `only_fallbacks` leaves out those that were, or may have been, meant to be local.
     `after` is the last job of an earlier call.
     """
+    query = _redoable_jobs(selection)
+    if not selection.upload_local:
+        query = query.where(~Job.is_kept_local)
+    if after is not None:
+        is_next_of_same_time = (Job.created_at == after.created_at) & (Job.job_id > after.job_id)
+        query = query.where((Job.created_at > after.created_at) | is_next_of_same_time)
+    with reading():
+        return list(query.order_by(Job.created_at, Job.job_id).limit(limit))
+
+
+def count_kept_local(selection: RedoSelection) -> int:
+    """How many jobs `find_fallback_jobs` leaves out because local mode was chosen for them."""
+    if selection.upload_local:
+        return 0
+    with reading():
+        return int(_redoable_jobs(selection).where(Job.is_kept_local).count())
+
+
+def _redoable_jobs(selection: RedoSelection) -> Any:
     later: Any = Job.alias()
     may_be_paid = Attempt.select().where(Attempt.job == later.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)))
     redone = later.select().where(
@@ -76,13 +119,14 @@ def find_fallback_jobs(limit: int, *, only_fallbacks: bool = False, after: Job |
             ~fn.EXISTS(redone),
         )
     )
-    if only_fallbacks:
+    if selection.only_fallbacks:
         query = query.where(~Job.in_local_mode)
-    if after is not None:
-        is_next_of_same_time = (Job.created_at == after.created_at) & (Job.job_id > after.job_id)
-        query = query.where((Job.created_at > after.created_at) | is_next_of_same_time)
-    with reading():
-        return list(query.order_by(Job.created_at, Job.job_id).limit(limit))
+    if selection.job_ids:
+        named: Any = Job.alias()
+        query = query.where(Job.document.in_(named.select(named.document).where(named.job_id.in_(selection.job_ids))))
+    if selection.since is not None:
+        query = query.where(Job.created_at >= selection.since)
+    return query
 
 
 def create_redo(job: Job, *, initiator: str, now: datetime, due_at: datetime) -> UUID | None:
@@ -100,8 +144,9 @@ def create_redo(job: Job, *, initiator: str, now: datetime, due_at: datetime) ->
         if last.job_id != job.job_id and (last.state not in WITHOUT_RESULT or active_attempt(last.job_id)):
             return None
         pages = redoable_pages(last if remaining_pages(last) and last.paid_pages else job)
+        mode = JobMode(Mode.REAL)
         redo = _resubmit(
-            job, Mode.REAL, pages, last=last, initiator=initiator, token=job.token, why=why, now=now, due_at=due_at
+            job, mode, pages, last=last, initiator=initiator, token=job.token, why=why, now=now, due_at=due_at
         )
         return redo.job_id
 
@@ -124,6 +169,8 @@ def create_retry(
     only_once: bool = False,
     caller: Caller = Caller.OTHER,
     deliver: Callable[[UUID], None] | None = None,
+    flags: LocalFlags = NO_FLAGS,
+    settings: Settings | None = None,
 ) -> Job:
     """Create a job that retries a document, or return the later job that already does.
 
@@ -132,28 +179,36 @@ def create_retry(
         tier: for the pages that the document lacks. By default, that of its latest job.
         only_once: return the later job even if it has ended without a result too.
         deliver: receives the `parse.pending` deliveries of a new job; see `add_webhooks`.
+        flags: with `upload_local`, the retry also replaces the pages of local mode and of a fallback.
+        settings: of the process that received the request, which may choose local mode.
 
     Raises:
         RequestConflict: the job is running, has every page or was malformed, its document was deleted, or its last
             attempt is still open at the provider, so that a retry could be billed twice. Also if the later job
-            is on another tier than `tier`.
+            is on another tier than `tier`, or the retry cannot do what `flags` ask for.
         RequestRejected: the tier is unknown, or does not offer one of the job's options.
     """
-    check_retryable(job)
+    check_retryable(job, flags)
     with transaction():
         if lock_document(job.document_id).deleted_at is not None:
             raise RequestConflict(
                 "The document was deleted. Submit it again with a new document_id.", reason="document_deleted"
             )
-        check_retryable(get_job(job.job_id))  # It may have been replaced meanwhile.
+        check_retryable(get_job(job.job_id), flags)  # It may have been replaced meanwhile.
         last = latest_job(job.document_id) or job
+        if flags.upload_local and last.mode is Mode.MOCK:
+            job = last  # A later local job is not the retry that this request asks for.
+            check_retryable(job, flags)
         if last.job_id != job.job_id and (only_once or last.state not in WITHOUT_RESULT):
             _check_same_tier(last, tier)
             record_repeat(last, caller, now)
             return get_job(last.job_id)
         _check_no_open_attempt(last)
         why = f"retry of job {last.job_id}"
+        mode = mode_for_retry(job, last, flags, mode_of_process(settings))
         pages = retryable_pages(last)
+        if flags.upload_local and _has_pages_to_upload(last):
+            pages = redoable_pages(last)
         if tier is not None and tier != last.tier:
             check_options(tier, last.options)
             why = f"{why}, on {tier} instead of {last.tier}"
@@ -165,7 +220,7 @@ def create_retry(
             pages = PageSet()
         retry = _resubmit(
             last,
-            job.mode,
+            mode,
             pages,
             last=last,
             initiator=initiator,
@@ -180,7 +235,7 @@ def create_retry(
         return get_job(retry.job_id)
 
 
-def check_retryable(job: Job) -> None:
+def check_retryable(job: Job, flags: LocalFlags = NO_FLAGS) -> None:
     """Raise `RequestConflict` if the job is running, has every page, was refused or was replaced."""
     if job.replaced_by is not None:
         raise RequestConflict(
@@ -188,7 +243,8 @@ def check_retryable(job: Job) -> None:
         )
     # The result need not be outdated: this is also how it gets the correction of a rare fault.
     can_improve = job.state == JobState.COMPLETED and (retryable_pages(job) or has_earlier_version(job))
-    if job.state not in WITHOUT_RESULT and not can_improve:
+    can_upload = flags.upload_local and _has_pages_to_upload(job)
+    if job.state not in WITHOUT_RESULT and not can_improve and not can_upload:
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
         raise RequestConflict(f"The job {problem}, so there is nothing to retry.", reason="nothing_to_retry")
     if job.reason in REFUSED_SUBMISSIONS:
@@ -196,6 +252,11 @@ def check_retryable(job: Job) -> None:
             "The submit message was refused and cannot be retried. Fix it and submit it again.",
             reason="nothing_to_retry",
         )
+
+
+def _has_pages_to_upload(job: Job) -> bool:
+    """Whether a job has completed with local pages that the provider could parse instead."""
+    return job.state == JobState.COMPLETED and has_mock_pages(job) and not is_encoded_text(job)
 
 
 def _check_same_tier(later: Job, tier: str | None) -> None:
@@ -223,7 +284,7 @@ def _check_no_open_attempt(job: Job) -> None:
 
 def _resubmit(
     job: Job,
-    mode: Mode | None,
+    mode: JobMode,
     pages: PageSet,
     *,
     last: Job,
@@ -236,7 +297,8 @@ def _resubmit(
     caller: Caller = Caller.OTHER,
 ) -> Job:
     """Create the job. With `pages`, it parses only those, and takes the others over from `last_job_with_pages`."""
-    columns = {name: getattr(job, name) for name in _INHERITED} | {"mode": mode, "redoes": job.job_id, "token": token}
+    columns = {name: getattr(job, name) for name in _INHERITED} | {"redoes": job.job_id, "token": token}
+    columns |= mode._asdict()
     columns["tier"] = tier or job.tier
     columns["requested_by"] = caller
     columns["is_private"] = job.is_private or is_private_token(token)

@@ -62,7 +62,7 @@ def _record(settings: Settings, body: bytes, exchange: str) -> bool:
         return False
     if message.actor_name != "submit_document":
         return False
-    submission = Submission.model_validate(message.kwargs).with_default_routing(settings.routing)
+    submission = Submission.model_validate(message.kwargs).received_with(settings)
     now = server_now()
     try:
         accept_submission(submission, initiator=SUBMITTER, now=now, due_at=now)

@@ -15,13 +15,14 @@ import parsegate_client
 from domain.config.proxies import Proxies
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE, redact_url
 from domain.errors import ADD_CREDITS, NO_CREDITS, BadSetting, ParsegateError, StoreUnavailable
+from domain.job.local_choice import EffectiveMode
 from domain.reach import EVERYTHING, Reach
 from domain.settings import Mode, SandboxMode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
 from models.admin import shared_settings
 from models.admin.credit_outage import is_out_of_credits, stale_refusal_age
 from models.admin.gauges import overdue_s
-from models.admin.runtime_settings import EffectiveMode, effective_mode
+from models.admin.runtime_settings import mode_of_process
 from models.db.database import close_connection, is_postgres, open_database, server_now, server_version
 from models.db.startup import check_startup_settings, database_url
 from models.importing.startup import check_import_finished, describe_unimported_data
@@ -89,7 +90,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         discrepancies = drifts.count_open()
         has_trial_data = is_trial()
         yield from check_postgresql()
-        mode = effective_mode(mode.mode, mode.source)
+        mode = mode_of_process(settings)
         if (leaving := describe_leaving_work(settings)) is not None:
             yield Finding("local work", True, leaving)
         yield from _check_shared_settings(settings)

@@ -82,7 +82,7 @@ class BulkAction(Page):
         fields = await read_form(req, current_session(req), max_fields=MAX_JOBS + MAX_OTHER_FIELDS)
         action, job_ids = parse_choice("The action", fields.get("do", ""), Action), _selected(fields)
         if action is Action.RETRY:
-            advice = "A bulk retry repeats each job as it was. For another tier, use 'parsegate jobs retry --tier'."
+            advice = "A bulk retry repeats each job as it was. To change that, use 'parsegate jobs retry'."
             refuse_ignored([*query_fields(req), *fields.items()], {}, advice)
         search = {name: fields.get(name, "") for name in PARAMETERS}
         if "confirmed" in fields:
@@ -160,7 +160,7 @@ def _check_eligible(action: Action, job: Job) -> None:
             raise RequestConflict(f"The job has already ended ({job.state}).")
         return
     check_retryable(job)
-    # It was probably selected along with the failed jobs, and its retry could upload it.
+    # It was probably selected along with the failed jobs, and the retry of a fallback would upload it.
     is_whole_and_current = job.state == JobState.COMPLETED and not retryable_pages(job) and not has_outdated_pages(job)
     if is_whole_and_current:
         raise RequestConflict("The job already has a result. To replace it, use 'parsegate jobs retry'.")

@@ -24,7 +24,6 @@ from gateway.dependencies import Dependencies
 from gateway.http.forms import Fields
 from gateway.resource import requires
 from gateway.v1.documents.filters import MAX_CONCURRENT_SEARCHES, decode_cursor, encode_cursor
-from models.admin.runtime_settings import effective_mode
 from models.admin.tokens import TokenScope
 from models.jobs.listing import list_jobs
 
@@ -97,7 +96,7 @@ class UploadPage(Page):
         """Show the form with the options that were `chosen`."""
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-            mode = effective_mode(self._dependencies.configured_mode).mode
+            mode = self._dependencies.read_mode().mode
             return {"upload": _upload_form(chosen, formatter), "mode": mode}
 
         await self._render_page(req, resp, "joblist/upload.html", load, form_error=form_error)

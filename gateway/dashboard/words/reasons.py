@@ -60,9 +60,11 @@ REASONS: Final[Mapping[str, str]] = {
     "malformed_limit": "Invalid rate limit",
     "message_refused": "Invalid message",
     "not_found": "Not found",
+    "not_local": "Server no longer in local mode",
     "nothing_to_retry": "Nothing to retry",
     "order_conflict": "Id already used",
     "order_refused": "Invalid request",
+    "stays_local": "Document stays local",
     "token_name_taken": "Token name already used",
     "unknown_limit": "Unknown rate limit",
     # Parsegate

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from datetime import datetime
+from importlib.metadata import version
 from typing import Annotated, Final, Literal, Self
 
 import falcon.asgi
@@ -28,7 +29,7 @@ from gateway.http.responses import (
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
-from models.admin.runtime_settings import clear_exhausted, effective_mode, instance_id, read_exhausted, set_mode
+from models.admin.runtime_settings import clear_exhausted, instance_id, read_exhausted, set_mode
 from models.admin.tokens import TokenScope
 from models.db.database import server_now
 from models.db.startup import find_missing_setting
@@ -41,6 +42,7 @@ from models.trial.open_data import is_trial
 
 DATABASE_TIMEOUT_S: Final = 5.0
 MAX_BODY: Final = 64 * 1024
+_VERSION: Final = version("parsegate")
 
 
 class Health(ResponseModel):
@@ -90,12 +92,14 @@ class ModeResponse(ResponseModel):
 
     mode: Mode
     source: str
+    is_local_by_choice: bool = Field(
+        description="True if a setting or a switch names local mode. A job that is accepted then stays local."
+    )
+    version: str = Field(description="The server's version.")
     provider: str | None
     simulator: bool
-    enforces_local_only: bool = Field(
-        description="True: a document with the tag `local-only` is never uploaded. Absent before release 0.3.0."
-    )
-    local_version: int = Field(description="The version of the server's local parser. Absent before release 0.9.0.")
+    enforces_local_only: bool = Field(description="True: a document with the tag `local-only` is never uploaded.")
+    local_version: int = Field(description="The version of the server's local parser.")
     endpoints: list[ProviderEndpointResponse]
     out_of_credits_until: Time | None
 
@@ -203,11 +207,14 @@ class ModeResource(Resource):
 
     def show(self) -> ModeResponse:
         """Return the mode and the provider's status. Blocks."""
-        mode, account = effective_mode(self._dependencies.configured_mode, self._settings.mode_source), read_exhausted()
+        mode = self._dependencies.read_mode()
+        account = read_exhausted()
         exhausted_until = account.until if account is not None and account.until > self._clock() else None
         return ModeResponse(
             mode=mode.mode,
             source=mode.source,
+            is_local_by_choice=mode.is_local_by_choice,
+            version=_VERSION,
             provider=redact_url(self._settings.base_url) if self._settings.api_key is not None else None,
             simulator=is_trial(),
             enforces_local_only=True,

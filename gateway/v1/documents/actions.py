@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import asdict
 from typing import Final
 from uuid import UUID
 
@@ -11,9 +12,10 @@ from pydantic import BaseModel, Field
 
 from domain.errors import RequestRejected
 from domain.job.callers import Caller, caller_of
+from domain.job.local_choice import NO_FLAGS, LocalFlags
 from domain.job.price_fields import Fields, field_name, price_terms, refuse_ignored
 from domain.money.pricing import TIERS
-from domain.spelling import canonical_name
+from domain.spelling import canonical_name, parse_boolean
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import changeable_job
 from gateway.http.loose_fields import read_loose_fields
@@ -45,9 +47,14 @@ ONLY_THE_TIER: Final = (
 
 
 class RetryRequest(BaseModel):
-    """The tier for the new job. By default it is that of the document's latest job."""
+    """How to parse the new job. By default, its tier is that of the document's latest job."""
 
     tier: str | None = Field(None, json_schema_extra={"enum": [*TIERS, None]})
+    upload_local: bool = Field(
+        False, description="Upload the document although local mode was chosen for it, and replace its local pages."
+    )
+    keep_local: bool = Field(False, description="Choose local mode for the new job.")
+    only_if_local: bool = Field(False, description="Refuse the retry unless it is local, and keep it local if it is.")
 
 
 class RetryResponse(SubmissionResponse):
@@ -88,7 +95,7 @@ class JobCancel(Resource):
 
 
 class JobCancelUnsent(JobCancel):
-    """``POST /v1/documents/{job_id}/cancel-unsent``. An older server would ignore a parameter, and cancel any job."""
+    """``POST /v1/documents/{job_id}/cancel-unsent``."""
 
     @requires(TokenScope.SUBMIT)
     @operation("cancelUnsentJob", {200: json_response(JobResponse)}, errors=(404, 409, 410))
@@ -124,12 +131,12 @@ class JobRetry(Resource):
         for the pages that the document lacks, on `tier` if that is given. Repeating the request returns the same
         new job.
 
-        It also renews a result whose `local_version` is earlier than the server's. That can upload the document and be
-        billed, unless it has the tag `local-only` or its job was submitted with the local `mode`.
+        It also renews a result whose `local_version` is earlier than the server's. A result of local mode is renewed
+        locally. If local mode was chosen for the document, only a retry with `upload_local` uploads it.
 
         Raises:
             NotFound: the token cannot see such a job.
-            RequestConflict: 409, there is nothing to retry, or not yet.
+            RequestConflict: 409, there is nothing to retry, or not yet, or not where the request wants it.
             RequestRejected: 422, the tier is invalid, or another field would change the price.
         """
         fields = await read_loose_fields(req)
@@ -175,11 +182,13 @@ class JobRetry(Resource):
         job = changeable_job(job_id, bearer)
         now = self._clock()
         tier = _requested_tier(fields)
+        flags = _requested_flags(fields)
         last = latest_job(job.document_id) or job
         terms = price_terms(
             tier=tier or last.tier, options=last.options, split=last.split, routing=last.routing, mode=last.mode
         )
         terms |= {"source": last.document.source, "source_url": last.document.source, "tags": last.tags}
+        terms |= {"documents_only": last.documents_only, **asdict(flags)}
         refuse_ignored(fields, terms, ONLY_THE_TIER)
         due_at = now + FIRST_CHECK_DELAY
         caller = caller_of(request_id)
@@ -195,7 +204,25 @@ class JobRetry(Resource):
             only_once=only_once,
             caller=caller,
             deliver=deliver,
+            flags=flags,
+            settings=self._settings,
         )
+
+
+def _requested_flags(given: Fields) -> LocalFlags:
+    """Read the flags that are true. `refuse_ignored` then refuses any other value that is not false."""
+    names = asdict(NO_FLAGS).keys()
+    chosen = {field_name(name) for name, value in given if field_name(name) in names and _is_true(value)}
+    flags = LocalFlags(**dict.fromkeys(chosen, True))
+    flags.check()
+    return flags
+
+
+def _is_true(value: object) -> bool:
+    try:
+        return parse_boolean(str(value))
+    except ValueError:
+        return False
 
 
 def _requested_tier(fields: Fields) -> str | None:

@@ -20,6 +20,7 @@ from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import SubmissionValidator
 from models.admin.tokens import Bearer, TokenScope
+from models.jobs.local_choices import find_kept_contents, find_kept_sources
 from models.jobs.local_only import find_by_content, find_by_id, find_by_source, is_protected, uploaded_documents
 from models.jobs.records import request_local_only
 from models.tables import Job
@@ -81,6 +82,10 @@ class LocalOnlySearchResponse(ResponseModel):
     """The documents that were found."""
 
     documents: list[FoundDocument]
+    kept_local: list[str] = Field(
+        description="The given hashes and URLs for which local mode was chosen, or whose deleted document had the tag. "
+        "Those that the provider has already parsed are left out."
+    )
 
 
 class LocalOnlyResponse(ResponseModel):
@@ -100,7 +105,7 @@ class LocalOnlySearch(Resource):
         body={JSON: LocalOnlySearchRequest},
     )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Find the `local-only` documents with given bytes or URLs.
+        """Find the `local-only` documents and the choices of local mode for given bytes or URLs.
 
         The tag that `PUT /process` gives every text file does not count.
         """
@@ -159,7 +164,8 @@ def _search(request: LocalOnlySearchRequest, reach: Reach) -> LocalOnlySearchRes
         )
         if document.source in request.source_urls:  # A URL may hold a secret, so no other is shown.
             documents[-1].source_url = document.source
-    return LocalOnlySearchResponse(documents=documents)
+    kept = find_kept_contents(request.sha256, reach) | find_kept_sources(request.source_urls, reach)
+    return LocalOnlySearchResponse(documents=documents, kept_local=sorted(kept))
 
 
 def _find(request: LocalOnlyRequest, owner: Submission, bearer: Bearer) -> list[Job]:

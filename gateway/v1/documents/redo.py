@@ -7,9 +7,11 @@ from collections import Counter
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import asdict
+from datetime import datetime
 from functools import partial
 from typing import Final, Literal
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field, StrictBool, ValidationError
@@ -24,6 +26,7 @@ from domain.money.page_limits import PagePlan, replan_again
 from domain.money.prices import Prices
 from domain.money.upper_bounds import covers_job
 from domain.settings import Mode
+from domain.time_ranges import BOUND_HINT, parse_bound
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
 from gateway.http.loose_fields import query_fields
@@ -39,11 +42,11 @@ from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.admin.operations import check_mode
 from gateway.v1.documents.actions import RetryResponse
-from gateway.v1.documents.redo_candidates import find_redo_candidates, map_concurrently
+from gateway.v1.documents.redo_candidates import RedoCandidates, find_redo_candidates, map_concurrently
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from gateway.v1.money.rate import AssumedRate
 from models.admin.tokens import Bearer, TokenScope
-from models.jobs.redo import create_redo, redoable_pages
+from models.jobs.redo import RedoSelection, create_redo, redoable_pages
 from models.money.budgets import find_balances
 from models.tables import Job
 
@@ -67,7 +70,26 @@ class RedoRequest(BaseModel):
 
     provenance: Literal["mock"]
     dry_run: StrictBool = False
-    only_fallbacks: StrictBool = Field(default=False, description="Leave out documents that were meant to be local.")
+    only_fallbacks: StrictBool = Field(default=False, description="Leave out every result of local mode.")
+    upload_local: StrictBool = Field(
+        default=False, description="Include documents for which local mode was chosen. It needs `job_ids` or `since`."
+    )
+    job_ids: list[UUID] = Field(default=[], max_length=MAX_JOBS, description="Only the documents of these jobs.")
+    since: str | None = Field(default=None, description="Only jobs submitted since a time, a day or an age (`7d`).")
+
+    def selection(self, now: datetime, zone: ZoneInfo) -> RedoSelection:
+        """Raises `RequestRejected` if the fields contradict each other, or `since` is invalid."""
+        if self.upload_local and self.only_fallbacks:
+            raise RequestRejected("upload_local includes what only_fallbacks leaves out. Send one of them.")
+        if self.upload_local and not self.job_ids and self.since is None:
+            raise RequestRejected("upload_local needs job_ids or since, to say which documents may be uploaded.")
+        try:
+            since = None if self.since is None else parse_bound(self.since, now, zone)
+        except ValueError:
+            raise RequestRejected(f"Invalid since. {BOUND_HINT}") from None
+        return RedoSelection(
+            only_fallbacks=self.only_fallbacks, upload_local=self.upload_local, job_ids=self.job_ids, since=since
+        )
 
 
 class RedoDocument(ResponseModel):
@@ -99,6 +121,7 @@ class RedoResponse(AssumedRate):
     """
 
     documents: int
+    kept_local: int = Field(description="How many documents were left out because local mode was chosen for them.")
     more: bool
     pages: int
     pages_guessed: bool
@@ -123,8 +146,9 @@ class Redo(Resource):
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Re-parse local-mode and fallback results with LlamaParse (billable).
 
-        Without `only_fallbacks`, this includes documents that were parsed in mode `mock` on purpose. It never includes
-        one with the tag `local-only`, a private key, or encoded text such as e-mail.
+        This covers fallbacks, and the results of a server that had no API key. It includes a document for which local
+        mode was chosen only with `upload_local`. It never includes bytes that have the tag `local-only`, a file that is
+        not a document, or encoded text such as e-mail.
         Returns the documents, their price and, without `dry_run`, the jobs created.
 
         Raises:
@@ -135,8 +159,9 @@ class Redo(Resource):
         terms = {**request.model_dump(), "mode": Mode.REAL}
         refuse_ignored(query_fields(req), terms, USAGE, names=PRICE_FIELDS | SELECTING_FIELDS)
         check_mode(Mode.REAL, self._settings)
-        found = await find_redo_candidates(self._pool, self._store, MAX_JOBS, only_fallbacks=request.only_fallbacks)
-        await map_concurrently(partial(self._count_again, asyncio.Lock()), list(filter(_may_lack_base64, found)))
+        selection = request.selection(await run_in(self._pool, self._clock), self._settings.budget_timezone)
+        found = await find_redo_candidates(self._pool, self._store, MAX_JOBS, selection)
+        await map_concurrently(partial(self._count_again, asyncio.Lock()), list(filter(_may_lack_base64, found.jobs)))
         response, created = await run_in(self._pool, self._redo, bearer_of(req), request, found)
         for job_id in created:
             await self._dependencies.enqueue("check_budget", job_id=job_id)
@@ -144,13 +169,14 @@ class Redo(Resource):
         if created:
             resp.status = falcon.HTTP_202
 
-    def _redo(self, bearer: Bearer, request: RedoRequest, found: Sequence[Job]) -> tuple[RedoResponse, Sequence[UUID]]:
+    def _redo(self, bearer: Bearer, request: RedoRequest, found: RedoCandidates) -> tuple[RedoResponse, Sequence[UUID]]:
         now = self._clock()
-        response = self._quote(found)
+        response = self._quote(found.jobs, found.kept_local)
         if request.dry_run:
             return response, []
         opened = [
-            (job, create_redo(job, initiator=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY)) for job in found
+            (job, create_redo(job, initiator=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY))
+            for job in found.jobs
         ]
         jobs = [(job, job_id) for job, job_id in opened if job_id is not None]
         response.jobs = [
@@ -175,7 +201,7 @@ class Redo(Resource):
                 count = await run_in(self._pool, self._dependencies.parsers.count, content, job.document.filename)
             job.page_count = asdict(count)
 
-    def _quote(self, found: Sequence[Job]) -> RedoResponse:
+    def _quote(self, found: Sequence[Job], kept_local: int) -> RedoResponse:
         now = self._clock()
         prices = self._settings.prices_at(now)
         priced = [(job, plan) for job in found if (plan := _plan(job, prices)) is not None]
@@ -190,6 +216,7 @@ class Redo(Resource):
         is_covered = all(covers_job(job, plan.wanted, redoable_pages(job)) for job, plan in priced)
         return RedoResponse(
             documents=len(found),
+            kept_local=kept_local,
             more=len(found) == MAX_JOBS,
             pages=sum(plan.wanted for plan in plans),
             pages_guessed=any(job.pages_guessed for job in found),

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import PurePosixPath
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from domain.errors import NotFound
 from domain.job.coverage import is_spreadsheet
 from domain.job.document_extensions import has_document_extension
+from domain.reach import Reach
 from gateway.http.threads import run_in
-from models.jobs.redo import find_fallback_jobs
+from models.jobs.local_choices import find_kept_contents
+from models.jobs.local_only import find_tagged_contents
+from models.jobs.redo import RedoSelection, count_kept_local, find_fallback_jobs
 from models.storage.store import CHUNK_BYTES, Store
 from models.tables import Job
 from parsegate_local.file_types.encoded_text import detect_encoded_text, may_name_encoded_text
@@ -26,21 +30,43 @@ _STEMS_OF_UNNAMED_FILES: Final = frozenset({"stdin", "document"})
 T = TypeVar("T")
 
 
+class RedoCandidates(NamedTuple):
+    """The jobs to redo, and how many others stay local because that was chosen for them or for their bytes."""
+
+    jobs: list[Job]
+    kept_local: int
+
+
 async def find_redo_candidates(
-    pool: ThreadPoolExecutor, store: Store, limit: int, *, only_fallbacks: bool
-) -> list[Job]:
-    """`find_fallback_jobs` without the files that a redo never uploads."""
+    pool: ThreadPoolExecutor, store: Store, limit: int, selection: RedoSelection
+) -> RedoCandidates:
+    """`find_fallback_jobs` without the files that a redo never uploads, or not without `upload_local`."""
     candidates: list[Job] = []
+    kept_local = await run_in(pool, count_kept_local, selection)
     last = None
     while len(candidates) < limit:
         wanted = max(limit - len(candidates), FILES_AT_ONCE)
-        jobs = await run_in(pool, find_fallback_jobs, wanted, only_fallbacks=only_fallbacks, after=last)
-        if not jobs:
+        found = await run_in(pool, find_fallback_jobs, wanted, selection, after=last)
+        if not found:
             break
+        jobs = await run_in(pool, _without_contents, found, find_tagged_contents)
+        if not selection.upload_local:
+            untagged = len(jobs)
+            jobs = await run_in(pool, _without_contents, jobs, find_kept_contents)
+            kept_local += untagged - len(jobs)
         verdicts = await map_concurrently(lambda job: run_in(pool, _is_never_uploaded, store, job), jobs)
         candidates += [job for job, is_left_out in zip(jobs, verdicts, strict=True) if not is_left_out]
-        last = jobs[-1]
-    return candidates[:limit]
+        last = found[-1]
+    return RedoCandidates(candidates[:limit], kept_local)
+
+
+def _without_contents(jobs: Sequence[Job], find: Callable[[Sequence[str], Reach], set[str]]) -> list[Job]:
+    """Leave out the jobs whose bytes `find` knows in their tenant."""
+    hashes = defaultdict(list)
+    for job in jobs:
+        hashes[job.tenant].append(str(job.document.raw_sha256))
+    known = {tenant: find(of_tenant, Reach(tenant)) for tenant, of_tenant in hashes.items()}
+    return [job for job in jobs if job.document.raw_sha256 not in known[job.tenant]]
 
 
 async def map_concurrently(read: Callable[[Job], Awaitable[T]], jobs: Sequence[Job]) -> list[T]:

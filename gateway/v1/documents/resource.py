@@ -13,6 +13,9 @@ import falcon.asgi
 
 from domain.config.storage_quotas import StorageQuotas
 from domain.job.callers import Caller, caller_of
+from domain.job.encoded_text import is_encoded_text
+from domain.job.fallback import was_meant_to_be_local
+from domain.job.states import FINAL
 from domain.job.submission import Submission
 from domain.ratelimit.policy import configured_limits
 from domain.wire.messages import ActorName
@@ -61,7 +64,9 @@ from models.jobs.idempotency import response_for_key
 from models.jobs.listing import find_by_id_prefix, list_jobs
 from models.jobs.queue_position import estimate_start
 from models.jobs.records import Accepted, accept_submission, history, upload_path, with_known_id
+from models.jobs.redo import create_retry
 from models.jobs.repeats import record_repeat
+from models.jobs.snapshot import Snapshot
 from models.storage.store import Store
 from models.tables import Job
 
@@ -197,10 +202,30 @@ class Documents(Resource):
                 accepted = accept_upload(
                     submission, upload, self._store, quotas, initiator=initiator, now=now, corrects=corrects
                 )
+            if submission.upload_local and not accepted.created:
+                accepted = self._upload_repeated(submission, accepted, initiator, now)
             job_id, state = response_for_key(key_id, accepted, is_new_key=is_new_key)
             if not accepted.created:
                 _record_repeat(req, submission, accepted.job, now)
         return accepted, SubmissionResponse(job_id=job_id, document_id=submission.document_id, state=state)
+
+    def _upload_repeated(self, submission: Submission, repeated: Accepted, token: str, now: datetime) -> Accepted:
+        """Retry a repeated document with the provider, if it was parsed in local mode."""
+        job = repeated.job
+        has_ended_locally = job.state in FINAL and job.replaced_by is None and was_meant_to_be_local(job)
+        if not has_ended_locally or is_encoded_text(job):
+            return repeated
+        retry = create_retry(
+            job,
+            initiator=token,
+            token=token,
+            now=now,
+            due_at=now + FIRST_CHECK_DELAY,
+            caller=caller_of(submission.correlation_id),
+            flags=submission.local_flags,
+            settings=self._settings,
+        )
+        return Accepted(Snapshot(retry), created=True)
 
 
 class DocumentJob(Resource):

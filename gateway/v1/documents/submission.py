@@ -17,7 +17,7 @@ from domain.ids import ID_SCHEMA
 from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import Submission, UrlText
 from domain.money.pricing import check_options
-from domain.settings import Settings
+from domain.settings import Mode, Settings
 from domain.wire.messages import describe_validation_error, normalize_fields, read_submission
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text, parse_json, parse_json_body
@@ -126,17 +126,18 @@ class SubmissionValidator:
         bearer = bearer_of(req)
         if bearer.user_id is not None:
             values.setdefault("user_id", bearer.given_user_id)
-        if "mode" in values and not bearer.has_scope(TokenScope.ADMIN):
-            raise Problem(403, "mode_not_allowed", "Setting mode on a request requires the admin scope.")
         values.setdefault("correlation_id", correlation_id(req))
         has_chosen_id = "document_id" in values
         values.setdefault("document_id", derived_id(req) or uuid4())
         if "source_url" in values:
             values["source"] = values.pop("source_url")
         try:
-            submission = read_submission(values).with_default_routing(self._settings.routing)
+            submission = read_submission(values).received_with(self._settings)
         except ValidationError as error:
             raise RequestRejected(describe_validation_error(error)) from None
+        if submission.mode not in (None, Mode.MOCK) and not bearer.has_scope(TokenScope.ADMIN):
+            raise Problem(403, "mode_not_allowed", "Asking for the mode real or hybrid requires the admin scope.")
+        submission.local_flags.check(submission.mode)
         if bearer.user_id not in (None, submission.user_uuid):
             raise Problem(
                 403, "foreign_user", "This token is bound to a user and cannot submit documents for another user."

@@ -57,7 +57,7 @@ from gateway.v1.money.page_counts import (
 from gateway.v1.money.quoted_savings import SavingPredictor
 from gateway.v1.money.rate import AssumedRate
 from gateway.v1.money.reused_pages import with_reused_pages
-from models.admin.runtime_settings import Exhausted, effective_mode, read_exhausted
+from models.admin.runtime_settings import Exhausted, read_exhausted
 from models.admin.tokens import Bearer, TokenScope
 from models.money.budgets import find_balances
 from models.money.forecasts import count_waiting
@@ -292,7 +292,8 @@ class Quotes(Resource):
         now = self._clock()
         prices = self._settings.prices_at(now)
         terms = pricing_terms(submission.tier, submission.options, prices)
-        mode = own_mode(submission) or effective_mode(self._dependencies.configured_mode).mode
+        requested = Mode.MOCK if submission.keep_local else own_mode(submission)
+        mode = requested or self._dependencies.read_mode().mode
         results = [self._price(submission, terms, document, mode, now) for document in documents]
         _reject_single_unpriced(results)
         priced = [result for result in results if isinstance(result, _Priced)]

@@ -265,7 +265,8 @@ def print_mode(settings: Settings, *, simulator: bool = False) -> None:
     from models.trial.open_data import is_trial
 
     has_provider = settings.api_key is not None or simulator
-    effective = effective_mode(settings.mode or (Mode.REAL if has_provider else Mode.MOCK), settings.mode_source)
+    configured = settings.mode or (Mode.REAL if has_provider else Mode.MOCK)
+    effective = effective_mode(configured, settings.mode_source, names_local_mode=settings.names_local_mode)
     provider_name = redact_url(settings.base_url)
     if is_trial():
         is_separate = settings.api_key is not None and not simulator

@@ -68,7 +68,7 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
     **dict.fromkeys(("no_secret_key", "setting_missing"), RUN_DOCTOR),
     # These messages need no advice.
     **dict.fromkeys(("cancelled", "nothing_to_retry", "not_deleted", "job_has_ended", "no_preview", "body_gone"), ""),
-    **dict.fromkeys(("foreign_origin", "link_refused", "document_deleted"), ""),
+    **dict.fromkeys(("foreign_origin", "link_refused", "document_deleted", "not_local", "stays_local"), ""),
     "storage_quota_exceeded": "Delete documents, or raise the quota.",
     "product_not_served": "See [LlamaCloud's clients](../compatibility.md).",
     "foreign_form": "Reload the page.",
@@ -91,6 +91,8 @@ DESCRIPTIONS: Final[Mapping[str, str]] = {
     "no_result": "The job ended without a result, or its result could not be fetched in time.",
     "not_in_result": "The result does not include the requested format.",
     "nothing_to_retry": "The job is running, completed or replaced, or its request was malformed.",
+    "not_local": "The request has `only_if_local`, but its job would go to the provider.",
+    "stays_local": "The retry has `upload_local`, but the file is `local-only` or the server is in local mode.",
     "field_ignored": "A field that can change the price was sent where it has no effect.",
     "over_a_whole_window": "The document costs more than a budget's entire limit for a day or month.",
     "event_refused": 'A "003" webhook is invalid. `parsegate webhooks rejected` shows why.',

@@ -1,0 +1,78 @@
+"""The rule that a choice of local mode lasts, until a request says to upload.
+
+A job that was accepted under such a choice gets local mode as its own, so no later switch or restart uploads it. A
+missing API key and a fallback are no choices. `models.jobs.local_choices` finds the earlier ones.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from domain.errors import RequestConflict, RequestRejected
+from domain.settings import Mode
+
+
+@dataclass(frozen=True)
+class EffectiveMode:
+    """The mode for jobs that have none of their own.
+
+    Attributes:
+        source: where it was set, in words.
+        is_local_by_choice: a setting or ``mode set`` names local mode.
+    """
+
+    mode: Mode
+    source: str
+    is_local_by_choice: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class LocalFlags:
+    """What a submission or a retry says about local mode. `Submission` describes each flag."""
+
+    keep_local: bool = False
+    only_if_local: bool = False
+    upload_local: bool = False
+
+    def check(self, mode: Mode | None = None) -> None:
+        """Raise `RequestRejected` if the flags contradict each other, or the request's `mode`."""
+        wants_local = self.keep_local or self.only_if_local or mode is Mode.MOCK
+        wants_provider = self.upload_local or mode is Mode.REAL
+        if wants_local and wants_provider:
+            raise RequestRejected("The request asks for both local mode and LlamaParse. Choose one.")
+
+
+NO_FLAGS: Final = LocalFlags()
+
+
+class JobMode(NamedTuple):
+    """The columns of a new job that say who parses it."""
+
+    mode: Mode | None
+    is_kept_local: bool = False
+
+
+KEPT_LOCAL: Final = JobMode(Mode.MOCK, is_kept_local=True)
+LOCAL_ONCE: Final = JobMode(Mode.MOCK)
+"""The job stays local, but that is no choice: its retry, a redo or a later run may upload the file."""
+
+
+def choose_job_mode(requested: Mode | None, flags: LocalFlags, active: EffectiveMode) -> JobMode:
+    """Decide the mode of a new job that no earlier choice binds.
+
+    Raises:
+        RequestConflict: the request has `only_if_local`, and the job would go to the provider.
+    """
+    follows_choice = requested is None and active.is_local_by_choice
+    if flags.keep_local or requested is Mode.MOCK or follows_choice:
+        return KEPT_LOCAL
+    if not flags.only_if_local:
+        return JobMode(requested)
+    if (requested or active.mode) is not Mode.MOCK:
+        raise RequestConflict(
+            "The server now uses LlamaParse, but this was meant to be free, so nothing was submitted. "
+            "Choose local mode to keep it local, or ask for the price again.",
+            reason="not_local",
+        )
+    return LOCAL_ONCE

@@ -1,0 +1,183 @@
+"""Remembers the choices of local mode, and applies them to retries. `domain.job.local_choice` has the rule.
+
+A job's `is_kept_local` is a choice, also after its document was deleted. So is a deleted document's tag `local-only`.
+`LocalChoice` has the choices for bytes that no job stands for: a command kept its job elsewhere or needed none, or a
+correction replaced the file.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Final
+from uuid import UUID
+
+from peewee import Case, chunked
+
+from domain.errors import RequestConflict
+from domain.job.callers import Caller
+from domain.job.coverage import retryable_pages
+from domain.job.fallback import has_mock_pages, was_meant_to_be_local
+from domain.job.local_choice import KEPT_LOCAL, LOCAL_ONCE, EffectiveMode, JobMode, LocalFlags, choose_job_mode
+from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag
+from domain.job.states import JobState
+from domain.reach import Reach
+from domain.settings import Mode
+from models.db.database import reading, transaction
+from models.jobs.corrections import of_same_submission
+from models.jobs.local_only import (
+    IDS_PER_QUERY,
+    content_hash,
+    find_tagged_contents,
+    has_provider_pages,
+    is_local_only,
+    was_uploaded,
+)
+from models.tables import Document, Job, LocalChoice
+
+_NEVER: Final = datetime.min.replace(tzinfo=UTC)
+_STILL: Final = datetime.max.replace(tzinfo=UTC)
+
+
+@dataclass
+class _History:
+    """When local mode was last chosen for a file, and when the provider's pages of it were last asked for."""
+
+    chosen_at: datetime = _NEVER
+    bought_at: datetime = _NEVER
+
+    @property
+    def is_kept_local(self) -> bool:
+        return self.chosen_at > self.bought_at
+
+
+def record_choices(hashes: Collection[str], tenant: str, user_id: UUID, now: datetime) -> None:
+    """Remember that local mode was chosen for the files with these SHA-256 hashes."""
+    rows = [{"sha256": sha256, "tenant": tenant, "user_id": user_id, "chosen_at": now} for sha256 in sorted({*hashes})]
+    key = [LocalChoice.sha256, LocalChoice.tenant, LocalChoice.user_id]
+    with transaction():
+        for some in chunked(rows, IDS_PER_QUERY):
+            LocalChoice.insert_many(some).on_conflict(conflict_target=key, preserve=[LocalChoice.chosen_at]).execute()
+
+
+def record_replaced_choice(last: Job, now: datetime) -> None:
+    """Keep the choice for the file that a correction is about to replace. Call it in that transaction."""
+    document = last.document
+    if document.content_sha256 is not None and any(job.is_kept_local for job in _jobs_of_submission(last)):
+        record_choices([document.content_sha256], document.tenant, document.user_id, now)
+
+
+def find_kept_contents(hashes: Collection[str], reach: Reach) -> set[str]:
+    """Those of the SHA-256 hashes for which local mode was chosen, unless the provider has parsed the file."""
+    histories: dict[str, _History] = defaultdict(_History)
+    for some in chunked(hashes, IDS_PER_QUERY):
+        _read_jobs(histories, content_hash(), some, reach)
+        with reading():
+            choices = list(LocalChoice.select().where(LocalChoice.sha256.in_(some)))
+        for choice in choices:
+            if reach.covers(choice.tenant, choice.user_id):
+                history = histories[choice.sha256]
+                history.chosen_at = max(history.chosen_at, choice.chosen_at)
+    return {sha256 for sha256, history in histories.items() if history.is_kept_local}
+
+
+def find_kept_sources(urls: Sequence[str], reach: Reach) -> set[str]:
+    """Like `find_kept_contents`, for URLs. This scans the documents, and a deleted one has no URL."""
+    histories: dict[str, _History] = defaultdict(_History)
+    if urls:
+        _read_jobs(histories, Document.source, urls, reach)
+    return {url for url, history in histories.items() if history.is_kept_local}
+
+
+def _read_jobs(histories: dict[str, _History], key: Any, values: Sequence[str], reach: Reach) -> None:
+    """Add the jobs of the documents whose `key` is one of the `values`."""
+    has_deleted_tag = Document.deleted_at.is_null(False) & is_local_only()
+    is_choice = (Job.is_kept_local | has_deleted_tag) & ~Document.has_automatic_tag
+    is_bought = has_provider_pages() & ~Job.simulated
+    columns = (Document.tenant, Document.user_id, Document.deleted_at, Job.created_at, Case(None, [(is_bought, 1)], 0))
+    # The reach is not part of the query, or the database might prefer the index of a user's documents.
+    query = Job.select(key, *columns).join(Document)
+    with reading():
+        rows: list[Any] = list(query.where(key.in_(values), Job.replaced_by.is_null(), is_choice | is_bought).tuples())
+    for value, tenant, user_id, deleted_at, created_at, was_bought in rows:
+        if not reach.covers(tenant, user_id):
+            continue
+        history = histories[value]
+        if was_bought:
+            # Stored pages outweigh every choice. Deleted ones would be bought again, so only a later choice counts.
+            history.bought_at = max(history.bought_at, _STILL if deleted_at is None else created_at)
+        else:
+            history.chosen_at = max(history.chosen_at, created_at)
+
+
+def mode_for_retry(job: Job, last: Job, flags: LocalFlags, active: EffectiveMode) -> JobMode:
+    """Decide the mode of a retry of `job`, whose document's latest job is `last`.
+
+    Raises:
+        RequestConflict: the retry cannot do what `flags` ask for.
+    """
+    requested = None if job.mode is Mode.MOCK else job.mode
+    if flags.upload_local:
+        _check_can_upload(last, requested or active.mode)
+        return JobMode(requested)
+    if flags.keep_local:
+        return KEPT_LOCAL
+    jobs = _jobs_of_submission(last)
+    if not _has_reached_provider(last):
+        if _is_kept_local(jobs, last.document):
+            return KEPT_LOCAL
+        if requested is None and _has_whole_local_result(jobs):
+            return KEPT_LOCAL if active.is_local_by_choice else LOCAL_ONCE
+    return choose_job_mode(requested, flags, active)
+
+
+def _jobs_of_submission(last: Job) -> list[Job]:
+    with reading():
+        return list(Job.select().where(of_same_submission(last)).order_by(Job.created_at))
+
+
+def _has_reached_provider(last: Job) -> bool:
+    """Whether the latest job was for the provider, which has the file. Its retry then continues that work."""
+    is_local = last.mode is Mode.MOCK or (has_mock_pages(last) and was_meant_to_be_local(last) is not False)
+    if is_local:
+        return False
+    with reading():
+        return bool(Job.select().where(of_same_submission(last), was_uploaded()).exists())
+
+
+def _is_kept_local(jobs: Sequence[Job], document: Document) -> bool:
+    """Whether local mode was chosen for a submission. A command picked its file up for a person, so its bytes count."""
+    if any(job.is_kept_local for job in jobs):
+        return True
+    if jobs[0].requested_by is not Caller.COMMAND or document.content_sha256 is None:
+        return False
+    return bool(find_kept_contents([document.content_sha256], _reach_of(jobs[0], document)))
+
+
+def _has_whole_local_result(jobs: Sequence[Job]) -> bool:
+    """Whether a retry would only renew a result that local mode made, or may have made."""
+    result = next((job for job in reversed(jobs) if job.state == JobState.COMPLETED), None)
+    if result is None or retryable_pages(result):
+        return False
+    return has_mock_pages(result) and was_meant_to_be_local(result) is not False
+
+
+def _check_can_upload(last: Job, mode: Mode) -> None:
+    content = last.document.content_sha256
+    is_tagged_elsewhere = content is not None and find_tagged_contents([content], _reach_of(last, last.document))
+    if has_local_only_tag(last.tags) or is_tagged_elsewhere:
+        raise RequestConflict(
+            f"A document with this file has the tag {LOCAL_ONLY_TAG}, so it is not uploaded.", reason="stays_local"
+        )
+    if mode is Mode.MOCK:
+        raise RequestConflict(
+            "The server is in local mode, so it uploads nothing. It needs an API key and the mode real or hybrid.",
+            reason="stays_local",
+        )
+
+
+def _reach_of(job: Job, document: Document) -> Reach:
+    """The documents whose choices bind a job. A private job must not reveal what other users have."""
+    return Reach(document.tenant, document.user_id if job.is_private else None)
