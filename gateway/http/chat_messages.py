@@ -25,6 +25,7 @@ _BY_REASON: Final[Mapping[str, str]] = {
     **dict.fromkeys(("token_refused", "scope_missing"), _TOKEN),
     **dict.fromkeys(("wait_timed_out", "stopping"), _STILL_RUNNING),
     "file_empty": "This file is empty, so there is nothing to read.",
+    "lfs_pointer": "This file is only a Git LFS pointer, so please run `git lfs pull` and send the document itself.",
     "PDF_IS_PROTECTED": "This PDF is protected by a password, so please send a copy without one.",
     "PDF_IS_BROKEN": "This PDF is damaged and cannot be opened, so please export or download it again.",
     "storage_quota_exceeded": "The storage for documents is full, so please ask your administrator to make room.",

@@ -19,7 +19,7 @@ from models.tables import Job
 _STATUS_BY_REASON: Final[Mapping[str, int]] = {
     **STATUS_BY_REASON,
     **dict.fromkeys(PERMANENT_FAILURES, 422),
-    **dict.fromkeys(("order_refused", "document_refused", "file_empty", "not_priced"), 422),
+    **dict.fromkeys(("order_refused", "document_refused", "file_empty", "not_priced", "lfs_pointer"), 422),
     **dict.fromkeys(("http_400", "http_413", "http_415", "http_422"), 422),
     **dict.fromkeys((NO_BUDGET, OVER_THE_LIMIT, NO_CREDITS), 402),
     "cancelled": 409,

@@ -28,6 +28,7 @@ from parsegate_local.file_types.archives import ARCHIVE_ERRORS
 from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_extension import detect_extension
 from parsegate_local.file_types.file_kind import HEAD_BYTES, FileKind, file_kind, file_size, file_suffix, reject_media
+from parsegate_local.file_types.lfs_pointers import reject_lfs_pointer
 from parsegate_local.file_types.text_kind import is_html_export, is_word_xml
 from parsegate_local.pdf.document import count_pdf_pages
 
@@ -51,9 +52,10 @@ def count_pages(content: BinaryIO, filename: str) -> PageCount:
         filename: its suffix decides the type if the content is ambiguous.
 
     Raises:
-        RequestRejected: the file is audio or video.
+        RequestRejected: the file is audio, video or a pointer of Git LFS.
     """
     reject_media(content, filename)
+    reject_lfs_pointer(content)
     try:
         count = _count(content, filename, file_kind(content, filename))
     except _READ_ERRORS:

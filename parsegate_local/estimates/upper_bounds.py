@@ -8,6 +8,7 @@ from typing import BinaryIO, Final
 from domain.job.documents import CELL_BLOCK, ENCODED_TEXT, PageCount
 from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import FileKind, file_kind, file_size, file_suffix, reject_media
+from parsegate_local.file_types.lfs_pointers import reject_lfs_pointer
 
 UNKNOWN_PAGE_BYTES: Final = 2_000
 UNKNOWN_MAX_PAGES: Final = 1_000
@@ -43,9 +44,10 @@ def estimate_unreadable(content: BinaryIO, filename: str) -> PageCount:
     """Estimate the pages of a document whose content could not be read.
 
     Raises:
-        RequestRejected: the file is audio or video.
+        RequestRejected: the file is audio, video or a pointer of Git LFS.
     """
     reject_media(content, filename)
+    reject_lfs_pointer(content)
     kind = KIND_NAMES.get(file_kind(content, filename), "unknown")
     if detect_encoded_text(content, filename):
         kind = ENCODED_TEXT

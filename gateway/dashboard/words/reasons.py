@@ -26,6 +26,7 @@ REASONS: Final[Mapping[str, str]] = {
     "file_empty": "Empty file",
     "file_missing": "No file",
     "file_too_large": "File too large",
+    "lfs_pointer": "Git LFS pointer",
     "no_such_pages": "No such pages",
     "source_is_folder": "Source is a folder",
     "source_is_web_page": "Source sent a web page",

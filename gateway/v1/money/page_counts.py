@@ -53,7 +53,7 @@ COUNT_TIMEOUT_S: Final = 6.0
 """After this long a document's page count is estimated instead."""
 FORM_TIMEOUT_S: Final = 9.0
 """Total waiting and counting time per form, so that a response takes less than ten seconds."""
-UNPRICEABLE: Final = frozenset({"not_priced", "file_empty"})
+UNPRICEABLE: Final = frozenset({"not_priced", "file_empty", "lfs_pointer"})
 """Reasons that affect only one file of a form. The other files are still counted."""
 
 _INVALID_DOCUMENT: Final = (

@@ -9,6 +9,7 @@ from typing import BinaryIO, Final
 from domain.errors import RequestRejected
 from domain.job.document_extensions import has_document_extension
 from parsegate_local.file_types.file_kind import HEAD_BYTES, ZIP_MAGIC, file_kind, file_suffix, reject_media
+from parsegate_local.file_types.lfs_pointers import reject_lfs_pointer
 from parsegate_local.pool import ParserInternalError, ParserPool
 
 _CLUTTER_NAMES: Final = (
@@ -56,6 +57,7 @@ def has_readable_type(path: str, parsers: ParserPool) -> bool:
     try:
         with open(path, "rb") as content:
             reject_media(content, name)
+            reject_lfs_pointer(content)
             return _has_readable_content(content, name, parsers)
     except RequestRejected:
         return False
