@@ -70,7 +70,7 @@ exclude_option: Final = click.option(
     "--exclude",
     metavar="PATTERN",
     multiple=True,
-    help="Leave out the files and folders that match, such as drafts or '*.log'. Can be repeated.",
+    help="Leave out the files and folders that match in any letter case, such as drafts or '*.log'. Can be repeated.",
 )
 _OPTIONS: Final = (
     click.option("--tier", type=Choice(list(TIERS)), help="The LlamaParse tier."),

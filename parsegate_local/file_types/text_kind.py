@@ -43,6 +43,7 @@ _GIT_PATCH: Final = re.compile(r"From [0-9a-f]{40,64} Mon Sep 17 00:00:00 2001\n
 _XML_WORKBOOK: Final = re.compile(r"<(?:\w+:)?Workbook\s[^<>]*urn:schemas-microsoft-com:office:spreadsheet")
 # <w:wordDocument xmlns:w="..."> or <pkg:package xmlns:pkg="...">
 _WORD_XML: Final = re.compile(r"<(?:w:wordDocument|pkg:package)[\s>]")
+_FLAT_OPENDOCUMENT: Final = re.compile(r"<office:document\s")
 _HTML_TAG: Final = re.compile(r"<(?:html|head|body|meta|table|style|div|p|h[1-6]|br)[\s/>]", re.I)
 _XML_DECLARATION: Final = re.compile(r"<\?xml\s")
 
@@ -106,6 +107,12 @@ def is_word_xml(content: BinaryIO) -> bool:
     """Whether a text is a Word document that was saved as one XML file."""
     head = _read_head(content)
     return head.startswith("<") and _WORD_XML.search(head) is not None
+
+
+def is_office_xml(content: BinaryIO) -> bool:
+    """Whether a text is a document or a workbook that Office or LibreOffice saved as one XML file."""
+    head = _read_head(content)
+    return head.startswith("<") and any(root.search(head) for root in (_WORD_XML, _XML_WORKBOOK, _FLAT_OPENDOCUMENT))
 
 
 def is_html_export(content: BinaryIO, filename: str) -> bool:

@@ -76,10 +76,11 @@ def quote(
     if offline or len(names) < len(paths) or not has_server(settings):
         _show_estimate(paths, exclude, fields, settings, as_json=as_json)
         return
+    patterns.reject_lists()
     if not as_json:
         if excluded:
             click.echo(describe_excluded(excluded), err=True)
-        patterns.warn([(name, name) for name in taken])
+        patterns.warn()
     files = [DOCUMENT.convert(path, None, click.get_current_context()) for path in taken]
     if not files:
         raise RequestRejected("Found no documents to quote.")
@@ -116,8 +117,6 @@ def _show_estimate(
         print_json(estimate_json(estimate))
     else:
         print_estimate(estimate, paths, exclude)
-        if estimate.inventory.encoded_text and has_server(settings):
-            click.echo("Your server was not asked. One older than 0.13.0 may bill e-mail and other encoded text too.")
     if not left_out.keys().isdisjoint(paths):
         raise click.exceptions.Exit(1)
 

@@ -1,27 +1,37 @@
-"""Decides what ``--exclude`` leaves out, and warns of a pattern that seems to miss its target."""
+"""Decides what ``--exclude`` leaves out, and reports a pattern that seems to miss its target."""
 
 from __future__ import annotations
 
 import os
+import re
+import shlex
 import sys
 import unicodedata
-from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections import Counter
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
+from typing import Final
+
+import click
 
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.tables import printable
 
+_SEPARATOR: Final = re.compile(r"[,|]")
+_GROUP: Final = re.compile(r"[{(]([^{}(),|]*[,|][^{}()]*)[})]")
+"""Such as ``{env,log}`` or ``(hr|legal)``."""
+
 
 class ExcludePatterns:
-    """The patterns of one command. It remembers how they fit each path that it was asked about, for `warn`."""
+    """The patterns of one command. It remembers which of them have matched, for `reject_lists` and `warn`."""
 
     def __init__(self, patterns: Sequence[str]) -> None:
         self._patterns = list(dict.fromkeys(patterns))
         self._matched: set[str] = set()
-        self._missed_by_case: dict[str, set[Path]] = defaultdict(set)
+        self._parts = {pattern: _parts_of_list(pattern) for pattern in self._patterns}
+        self._matched_parts: set[str] = set()
         self._has_unsearched_folder = False
 
     @property
@@ -50,33 +60,51 @@ class ExcludePatterns:
         self.check_found(path, root)
         self._has_unsearched_folder |= os.path.isdir(path)
 
-    def warn(self, taken: Sequence[tuple[str, str]]) -> None:
-        """Print the warnings on standard error. `taken` has each input's path and its name in messages."""
-        for warning in self._warnings(taken):
-            # Unlike click.echo, this keeps clear of a progress bar.
-            print(printable(f"warning   {warning}"), file=sys.stderr, flush=True)
+    def reject_lists(self) -> None:
+        """Raise `click.BadParameter` if a pattern such as ``hr,legal`` matched nothing, and one of its parts would."""
+        for pattern in self.unmatched:
+            parts = self._parts[pattern]
+            if not self._matched_parts.isdisjoint(parts):
+                flags = " ".join(f"--exclude {shlex.quote(part)}" for part in parts)
+                problem = f"'{pattern}' matches nothing, because it is read as one pattern. Repeat the option: {flags}"
+                raise click.BadParameter(printable(problem), param_hint="--exclude")
 
-    def _warnings(self, taken: Sequence[tuple[str, str]]) -> Iterator[str]:
-        if self.unmatched:
-            patterns = ", ".join(f"'{pattern}'" for pattern in self.unmatched)
-            caveat = " Excluded and hidden folders were not searched." if self._has_unsearched_folder else ""
-            yield f"--exclude {patterns} left nothing out.{caveat}"
-        for pattern, missed in self._missed_by_case.items():
-            names = [name for path, name in taken if _is_within(path, missed)]
-            if names:
-                files = pluralize(len(names), "file")
-                yield f"--exclude '{pattern}' misses {files} only by letter case, such as {names[0]}."
+    def warn(self) -> None:
+        """Name the patterns that matched nothing, on standard error."""
+        if not self.unmatched:
+            return
+        patterns = ", ".join(f"'{pattern}'" for pattern in self.unmatched)
+        caveat = " Excluded and hidden folders were not searched." if self._has_unsearched_folder else ""
+        # Unlike click.echo, this keeps clear of a progress bar.
+        print(printable(f"warning   --exclude {patterns} left nothing out.{caveat}"), file=sys.stderr, flush=True)
 
     def _check(self, path: str, candidates: Sequence[_Candidate]) -> bool:
+        def matches(pattern: str) -> bool:
+            return any(candidate.matches(pattern) for candidate in candidates)
+
         is_excluded = False
         for pattern in self._patterns:
-            if any(candidate.matches(pattern) for candidate in candidates):
+            if matches(pattern):
                 is_excluded = True
                 self._matched.add(pattern)
                 self._has_unsearched_folder |= os.path.isdir(path)
-            elif any(candidate.matches(pattern, ignore_case=True) for candidate in candidates):
-                self._missed_by_case[pattern].add(Path(os.path.abspath(path)))
+            else:
+                self._matched_parts.update(filter(matches, self._parts[pattern]))
         return is_excluded
+
+
+def _parts_of_list(pattern: str) -> list[str]:
+    """The patterns that ``hr,legal``, ``hr|legal`` or ``*.{env,log}`` was probably meant as. Any other has none."""
+    if not _SEPARATOR.search(pattern):
+        return []
+    group = _GROUP.search(pattern)
+    if group is None:
+        parts = [part.strip() for part in _SEPARATOR.split(pattern)]
+    else:
+        before, after = pattern[: group.start()], pattern[group.end() :]
+        choices = [before + choice.strip() + after for choice in _SEPARATOR.split(group[1])]
+        parts = [part for choice in choices for part in _parts_of_list(choice) or [choice]]
+    return list(dict.fromkeys(filter(None, parts)))
 
 
 def describe_excluded(paths: Collection[str]) -> str:
@@ -94,11 +122,15 @@ class _Candidate:
     tail: str
     is_folder: bool
 
-    def matches(self, pattern: str, *, ignore_case: bool = False) -> bool:
+    def matches(self, pattern: str) -> bool:
+        """Whether a pattern matches with or without regard to case. A class such as ``[!a-z]`` needs the first."""
+        return self._matches(pattern, ignore_case=False) or self._matches(pattern, ignore_case=True)
+
+    def _matches(self, pattern: str, *, ignore_case: bool) -> bool:
         """Whether a pattern matches the path's end, or its absolute form. With a final slash, only a folder's."""
 
         def parts(path: str) -> list[str]:
-            normal = unicodedata.normalize("NFC", path.lower() if ignore_case else path)
+            normal = unicodedata.normalize("NFC", path.casefold() if ignore_case else path)
             return [part for part in normal.split("/") if part not in {"", "."}]
 
         wanted = parts(os.path.expanduser(pattern))
@@ -124,9 +156,3 @@ def _matches_name(pattern: str, name: str) -> bool:
     if fnmatchcase(name, pattern):
         return True
     return "[" in pattern and fnmatchcase(name, pattern.replace("[", "[[]"))
-
-
-def _is_within(path: str, places: set[Path]) -> bool:
-    """Whether a path is one of the absolute `places`, or lies below one."""
-    absolute = Path(os.path.abspath(path))
-    return not places.isdisjoint((absolute, *absolute.parents))

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from hashlib import file_digest, sha256
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final
 from urllib.parse import unquote, urlsplit
 
 from domain.config.sources import redact_url
@@ -28,6 +28,7 @@ from parsegate.cli.parse.selection import has_readable_type, is_clutter
 from parsegate.runtime.data_folder import is_internal
 from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import file_kind, file_suffix
+from parsegate_local.file_types.non_documents import detect_non_document
 from parsegate_local.pool import ParserPool
 
 STDIN: Final = "-"
@@ -67,10 +68,19 @@ class Input:
         return filename_of(self.label)
 
     def has_encoded_text(self) -> bool:
-        """Whether a current server parses this file locally in any case. False for a URL or an unreadable file."""
+        """Whether the server parses this file locally unless the mode is real. False for a URL or unreadable file."""
+        return self._detect(detect_encoded_text)
+
+    def is_non_document(self) -> bool:
+        """Whether `documents_only` keeps this file from being uploaded. False for a URL or an unreadable file."""
+        return self._detect(detect_non_document)
+
+    def _detect(self, detect: Callable[[BinaryIO, str], bool]) -> bool:
+        if self.is_url:
+            return False
         try:
             with open(self.location, "rb") as content:
-                return detect_encoded_text(content, self.filename)
+                return detect(content, self.filename)
         except OSError:
             return False
 
@@ -119,7 +129,11 @@ class Finder:
         return [item.location for item in self.key_inputs]
 
     def find(self, arguments: Sequence[str], stdin_name: str | None = None) -> list[Input]:
-        """Return each document once. Labels are relative to the deepest folder that contains every argument."""
+        """Return each document once. Labels are relative to the deepest folder that contains every argument.
+
+        Raises:
+            click.BadParameter: a pattern of ``--exclude`` is a list of patterns.
+        """
         others: list[Input] = []
         files: dict[str, str] = {}
         roots: set[str] = set()
@@ -140,6 +154,7 @@ class Finder:
                     for path in self._files(start, root or "."):
                         roots.add(os.path.abspath(root))
                         files.setdefault(_source(path), path)
+        self._exclude.reject_lists()
         if self.excluded:
             self._note(describe_excluded(self.excluded))
         base = os.path.commonpath(roots) if roots else ""
@@ -148,10 +163,8 @@ class Finder:
         found = self._without_private_keys(found, named)
         self._named_keys += [item.shown for item in others if not item.is_url and is_private_key(item.location)]
         documents = self._without_other_types(found, named)
-        taken = [(item.location, item.shown) for item in documents]
-        taken += [(_url_path(item.location), item.shown) for item in others if item.is_url]
         if self._warns_of_patterns:
-            self._exclude.warn(taken)
+            self._exclude.warn()
         return documents + others
 
     def warn_of_named_keys(self) -> None:
