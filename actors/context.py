@@ -18,8 +18,8 @@ from actors.backlog import Backlog
 from domain.backoff import backoff_s
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
-from domain.job.encoded_text import job_mode
 from domain.job.engines import Engine, choose_engine
+from domain.job.local_kinds import job_mode
 from domain.job.polling import MANY_JOBS, max_poll_delay_s
 from domain.ratelimit.bulkhead import Bulkheads
 from domain.ratelimit.parser_bulkhead import BACKGROUND, MAX_PERMITS, ParserBulkhead

@@ -12,8 +12,8 @@ from actors.context import LEASE, Context
 from actors.transitions import apply
 from domain.errors import RequestRejected
 from domain.job import events
-from domain.job.encoded_text import job_mode
 from domain.job.engines import Engine
+from domain.job.local_kinds import job_mode
 from domain.job.states import WAITING, Provenance
 from domain.job.waiting import ACCOUNT
 from domain.settings import Mode

@@ -14,13 +14,8 @@ from actors.transitions import apply
 from domain.errors import DocumentRefused, Permanent, ResultLost, Waiting
 from domain.job import events
 from domain.job.coverage import needed_pages
-from domain.job.documents import ENCODED_TEXT, ParsedDocument, StagedArchive
-from domain.job.encoded_text import (
-    ENCODED_TEXT_WARNING,
-    NOT_UPLOADED,
-    ignored_option_warnings,
-    is_encoded_text,
-)
+from domain.job.documents import ParsedDocument, StagedArchive
+from domain.job.local_kinds import LocalKind, has_local_kind, ignored_option_warnings, local_kind_of
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part, last_part, undivided_part
 from domain.job.states import AttemptState, JobState, Provenance
@@ -77,7 +72,7 @@ def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
     else:
         with with_items(context, job, parsed) as complete:
             why = "parsed locally"
-            if is_encoded_text(job):
+            if has_local_kind(job):
                 part = Part(parsed=complete, provenance=Provenance.MOCK, why=why)
             elif _has_own_numbers(job):
                 part = undivided_part(job, complete, Provenance.MOCK, why=why, parsed_at=context.clock())
@@ -102,8 +97,8 @@ def _has_own_numbers(job: Job) -> bool:
 
 
 def _parse(context: Context, job: Job) -> ParsedDocument:
-    if is_encoded_text(job):
-        return _parse_encoded_text(context, job)
+    if (kind := local_kind_of(job)) is not None:
+        return _parse_local_kind(context, job, kind)
     if _has_own_numbers(job):
         ranges: dict[str, Any] = job.options.get("page_ranges") or {}
         return parse_pages(context, job, ranges.get("target_pages"))
@@ -113,14 +108,14 @@ def _parse(context: Context, job: Job) -> ParsedDocument:
     return parse_pages(context, job, str(needed_pages(job)))
 
 
-def _parse_encoded_text(context: Context, job: Job) -> ParsedDocument:
+def _parse_local_kind(context: Context, job: Job, kind: LocalKind) -> ParsedDocument:
     """Parse the whole file. The result, or the error, says why the provider did not get it."""
     try:
         parsed = parse_pages(context, job, str(PageSet.selected_by({})))
     except DocumentRefused as error:
-        raise DocumentRefused(f"{error} {NOT_UPLOADED}", reason=error.reason) from error
-    pages = tuple(replace(page, reason=ENCODED_TEXT) for page in parsed.pages)
-    warnings = (ENCODED_TEXT_WARNING, *parsed.warnings, *ignored_option_warnings(job))
+        raise DocumentRefused(f"{error} {kind.refusal_ending}", reason=error.reason) from error
+    pages = tuple(replace(page, reason=kind.name) for page in parsed.pages)
+    warnings = (kind.warning, *parsed.warnings, *ignored_option_warnings(job, kind))
     return replace(parsed, pages=pages, warnings=warnings)
 
 

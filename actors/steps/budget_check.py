@@ -15,8 +15,9 @@ from actors.transitions import apply
 from domain.errors import FileArchived, NotFound, Permanent, RequestRejected, Waiting
 from domain.job import events
 from domain.job.coverage import awaits_first_pages
-from domain.job.documents import ENCODED_TEXT, PageCount
+from domain.job.documents import PageCount
 from domain.job.duplicates import WorkKeys
+from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.options import check_options
 from domain.job.states import WAITING, JobState
 from domain.money.amounts import Millicredits
@@ -33,6 +34,7 @@ from models.jobs.snapshot import Snapshot
 from models.leases import ADMISSION_ENQUEUED
 from models.storage.document_file import open_document
 from models.tables import Job
+from parsegate_local.file_types.non_documents import detect_non_document
 
 MAX_PAGES: Final = 1_000_000
 """A higher page count indicates a broken or hostile file."""
@@ -84,10 +86,10 @@ def _prepare_and_admit(context: Context, snapshot: Snapshot) -> None:
     job = snapshot.job
     prices = context.settings.prices_at(context.clock())
     check_options(job.tier, job.options, prices.tiers)
-    count = count_for_job(job, _count_pages(context, job))
+    count = _count_pages(context, job)
     limits = plan_pages(count, pricing_terms(job.tier, job.options, prices))
-    keys = WorkKeys()  # Encoded text neither copies nor retires what the provider made of its source.
-    if count.kind != ENCODED_TEXT:
+    keys = WorkKeys()  # A local kind neither copies nor retires what the provider made of the same bytes.
+    if count.kind not in LOCAL_KINDS:
         keys = work_keys_of(job, context.settings, context.upload_name_of(job.document))
     is_local = context.mode_of(job) is Mode.MOCK
     pricing = events.Pricing(
@@ -125,7 +127,7 @@ def _admit(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> boo
 
 
 def _count_pages(context: Context, job: Job) -> PageCount:
-    """Count or estimate the pages of a stored document.
+    """Count or estimate the pages that a job's stored document is priced for.
 
     Raises:
         RequestRejected: the document cannot be priced.
@@ -136,6 +138,7 @@ def _count_pages(context: Context, job: Job) -> PageCount:
     try:
         with context.counter_bulkhead.permit(job.tenant), open_document(context.store, job) as content:
             counted = context.parsers.count(content, document.filename)
+            is_withheld = job.documents_only and detect_non_document(content, document.filename)
     except FileArchived:
         raise
     except NotFound as error:
@@ -147,4 +150,4 @@ def _count_pages(context: Context, job: Job) -> PageCount:
             f"The document declares {counted.pages:,} pages, and the limit is {MAX_PAGES:,}. Split it.",
             reason="TOO_MANY_PAGES",
         )
-    return counted
+    return count_for_job(job, counted, is_withheld=is_withheld)

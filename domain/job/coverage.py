@@ -8,7 +8,7 @@ from datetime import datetime
 
 from domain.job.documents import ParsedPage
 from domain.job.earlier_releases import decode_job, decode_target_pages
-from domain.job.encoded_text import is_encoded_text
+from domain.job.local_kinds import has_local_kind
 from domain.job.offers import Offer, decode_offer
 from domain.job.page_ranges import requested_pages
 from domain.job.page_sets import EMPTY, PageSet
@@ -88,7 +88,7 @@ def is_split(job: JobRow) -> bool:
 
 def awaits_routing(job: JobRow) -> bool:
     """True if it is still open which of a job's pages are parsed locally."""
-    if is_encoded_text(job):
+    if has_local_kind(job):
         return False
     is_new = job.state == JobState.RECEIVED and job.queue_rank is None and job.parsed_path is None
     return is_new and job.routing is Routing.AUTO and job.unrouted_reason is None and inherited_pages(job) is None

@@ -10,6 +10,8 @@ from domain.job.states import Provenance
 
 ENCODED_TEXT: Final = "encoded_text"
 """The kind of an encoded text's `PageCount`, and the reason on each page of its result."""
+NON_DOCUMENT: Final = "non_document"
+"""The same for a file that `documents_only` keeps from being uploaded."""
 CELL_BLOCK: Final = 1_000
 """A spreadsheet's `PageCount` has one page for each block of this many non-empty cells."""
 UNVERIFIED_WARNING: Final = (
@@ -120,7 +122,7 @@ class PageCount:
     Args:
         pages: at least 1. For a spreadsheet, its sheets plus its blocks of up to 1,000 non-empty cells.
         guessed: True where `pages` is an estimate.
-        kind: "pdf", "image", "html", "csv", "text", "encoded_text", "office" or "unknown".
+        kind: "pdf", "image", "html", "csv", "text", "encoded_text", "non_document", "office" or "unknown".
         headroom: pages to reserve on top of an estimate, if the budget allows.
         sheets: the number of sheets of a spreadsheet; 0 for any other document.
     """

@@ -1,4 +1,4 @@
-"""Names a provenance for people. JSON has the codes, in which `local` means routing and `mock` has three meanings."""
+"""Names a provenance for people. JSON has the codes, in which `local` means routing and `mock` has four meanings."""
 
 from __future__ import annotations
 
@@ -10,11 +10,14 @@ from domain.job.states import Provenance
 ROUTED: Final = "routed"
 LOCAL_MODE: Final = "local mode"
 ENCODED: Final = "encoded text"
+NOT_A_DOCUMENT: Final = "non-document"
 FALLBACK: Final = "fallback"
 LOCAL_MODE_OR_FALLBACK: Final = "local mode or fallback"
 
 
-def provenance_label(code: str, *, is_fallback: bool | None = None, is_encoded_text: bool = False) -> str:
+def provenance_label(
+    code: str, *, is_fallback: bool | None = None, is_encoded_text: bool = False, is_non_document: bool = False
+) -> str:
     """Say why the local parser made a result or a page. Any other provenance keeps its code.
 
     Args:
@@ -26,6 +29,8 @@ def provenance_label(code: str, *, is_fallback: bool | None = None, is_encoded_t
         return code
     if is_encoded_text:
         return ENCODED
+    if is_non_document:
+        return NOT_A_DOCUMENT
     if is_fallback is None:
         return LOCAL_MODE_OR_FALLBACK
     return FALLBACK if is_fallback else LOCAL_MODE

@@ -106,7 +106,7 @@ ATTEMPT_FINAL = frozenset(state for state, following in ATTEMPT_TRANSITIONS.item
 class Provenance(StrEnum):
     """Where a result or page came from.
 
-    `mock` is local mode, a fallback or encoded text, `local` was chosen by routing, and `mixed` is several.
+    `mock` is local mode, a fallback, encoded text or a non-document. `local` was chosen by routing. `mixed` is several.
     """
 
     REAL = "real"

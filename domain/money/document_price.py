@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from domain.job.documents import ENCODED_TEXT, PageCount
+from domain.job.documents import PageCount
+from domain.job.local_kinds import LOCAL_KINDS
 from domain.money.amounts import Millicredits
 from domain.money.page_limits import PagePlan, plan_pages, without_free_pages
 from domain.money.pricing import Terms
@@ -35,7 +36,7 @@ def price_document(count: PageCount, terms: Terms, *, local: int, reused: int) -
         RequestRejected: the count is exact and the request selects no pages.
     """
     whole = plan_pages(count, terms)
-    if count.kind == ENCODED_TEXT:
+    if count.kind in LOCAL_KINDS:
         local = whole.wanted
     local_pages = min(local, whole.wanted)
     reused_pages = min(reused, whole.wanted - local_pages)

@@ -8,7 +8,8 @@ from typing import Any, Final
 
 from domain.errors import RequestRejected
 from domain.job.coverage import inherited_pages, needed_pages
-from domain.job.documents import CELL_BLOCK, ENCODED_TEXT, PageCount
+from domain.job.documents import CELL_BLOCK, PageCount
+from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.rows import JobRow
@@ -62,7 +63,7 @@ def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
     Raises:
         RequestRejected: the count is exact and the request selects no pages.
     """
-    if count.kind == ENCODED_TEXT:
+    if count.kind in LOCAL_KINDS:
         return PagePlan(1, 1, 1, price=0)
     estimated = billable_pages(count.pages, terms.ranges)
     if not count.guessed:

@@ -11,6 +11,7 @@ from domain.ids import NO_USER
 from domain.job.coverage import remaining_pages, shows_result
 from domain.job.encoded_text import is_encoded_text
 from domain.job.fallback import is_fallback
+from domain.job.non_documents import is_non_document
 from domain.job.provenance_labels import provenance_label
 from domain.job.states import FROM_LOCAL_PARSER, JobState, Provenance
 from domain.job.waiting import WaitCause, wait_cause_of
@@ -112,7 +113,12 @@ def _describe_source(job: Job) -> str | None:
 def provenance_words(provenance: Provenance, job: Job) -> str:
     """Say where a job's result, or one of its pages, came from."""
     if provenance in FROM_LOCAL_PARSER:
-        label = provenance_label(provenance.value, is_fallback=is_fallback(job), is_encoded_text=is_encoded_text(job))
+        label = provenance_label(
+            provenance.value,
+            is_fallback=is_fallback(job),
+            is_encoded_text=is_encoded_text(job),
+            is_non_document=is_non_document(job),
+        )
         return label.capitalize()
     return words(provenance.value, "provenance")
 

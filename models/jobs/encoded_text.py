@@ -1,10 +1,11 @@
-"""The jobs that are exempt from the rule in `domain.job.encoded_text`."""
+"""The jobs that are exempt from the rules in `domain.job.local_kinds`."""
 
 from __future__ import annotations
 
 from domain.job.coverage import inherited_pages
 from domain.job.documents import ENCODED_TEXT, PageCount
-from domain.job.encoded_text import as_ordinary_text, count_in_mode, is_encoded_text
+from domain.job.encoded_text import as_ordinary_text
+from domain.job.local_kinds import count_for_request, has_local_kind
 from domain.job.local_only import own_mode
 from domain.settings import Mode
 from models.db.database import reading
@@ -12,17 +13,21 @@ from models.jobs.corrections import of_same_submission
 from models.tables import Job
 
 
-def count_for_job(job: Job, count: PageCount) -> PageCount:
-    """The count to price a job by. One that is priced already, or has paid pages, goes on as it began."""
-    if job.page_count is not None and not is_encoded_text(job):
+def count_for_job(job: Job, count: PageCount, *, is_withheld: bool = False) -> PageCount:
+    """The count to price a job by. One that is priced already, or has paid pages, goes on as it began.
+
+    Args:
+        is_withheld: the job has `documents_only`, and its file is not a document.
+    """
+    if job.page_count is not None and not has_local_kind(job):
         return PageCount(**job.page_count)  # An earlier release may have left its Base64 out.
-    if count.kind != ENCODED_TEXT:
+    if count.kind != ENCODED_TEXT and not is_withheld:
         return count
-    is_priced_for_provider = job.pages is not None and not is_encoded_text(job)
+    is_priced_for_provider = job.pages is not None and not has_local_kind(job)
     has_paid_pages = job.paid_pages > 0 or inherited_pages(job) is not None
     if is_priced_for_provider or has_paid_pages:
         return as_ordinary_text(count)
-    return count_in_mode(count, _submitted_mode(job))
+    return count_for_request(count, _submitted_mode(job), is_withheld=is_withheld)
 
 
 def _submitted_mode(job: Job) -> Mode | None:

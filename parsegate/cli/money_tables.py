@@ -12,7 +12,7 @@ from rich.markup import escape
 from rich.table import Table
 
 from domain.ids import NO_USER
-from domain.job.documents import ENCODED_TEXT
+from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.provenance_labels import provenance_label
 from domain.money.amounts import format_usd_estimate
 from domain.money.budgets import GLOBAL_DAY
@@ -84,7 +84,7 @@ def _free_page_notes(quote: Mapping[str, Any]) -> Iterator[str]:
 def _format_pages(file: Mapping[str, Any]) -> str:
     if not file["pages_guessed"]:
         return f"{file['pages']:,}"
-    if file["kind"] == ENCODED_TEXT:
+    if file["kind"] in LOCAL_KINDS:
         return f"~{file['pages']:,}"  # It has no page limit.
     estimate = f"~{file['estimated_pages']:,}, " if "estimated_pages" in file else ""
     return f"{estimate}<= {file['pages']:,}"

@@ -172,7 +172,10 @@ def _job_table(jobs: Sequence[Job], headings: Sequence[str]) -> Table:
 def describe_provenance(job: Job) -> str:
     """Say where a job's result came from, and whether that was in a trial."""
     label = provenance_label(
-        job["provenance"] or "-", is_fallback=job.get("is_fallback"), is_encoded_text=bool(job.get("is_encoded_text"))
+        job["provenance"] or "-",
+        is_fallback=job.get("is_fallback"),
+        is_encoded_text=bool(job.get("is_encoded_text")),
+        is_non_document=bool(job.get("is_non_document")),
     )
     return f"{label} (simulated)" if job.get("simulated") else label
 

@@ -22,8 +22,7 @@ def detect_non_document(content: BinaryIO, filename: str) -> bool:
 
     Under the name ``.key``, bytes in no known format count too, because that is what a raw key looks like.
     """
-    suffix = file_suffix(filename)
-    if suffix == _JSON_SUFFIX or detect_private_key(content):
+    if has_json_name(filename) or detect_private_key(content):
         return True
     if not may_name_non_document(filename):
         return False
@@ -33,7 +32,12 @@ def detect_non_document(content: BinaryIO, filename: str) -> bool:
     kind = file_kind(content, filename)
     if kind == "text":
         return not is_office_xml(content) and not is_html_export(content, filename)
-    return kind == "unknown" and suffix == _KEY_SUFFIX
+    return kind == "unknown" and file_suffix(filename) == _KEY_SUFFIX
+
+
+def has_json_name(filename: str) -> bool:
+    """True if a file with this name is not a document, whatever its content is."""
+    return file_suffix(filename) == _JSON_SUFFIX
 
 
 def may_name_non_document(filename: str) -> bool:

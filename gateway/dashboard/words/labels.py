@@ -61,6 +61,7 @@ LABELS: Final[Mapping[str, Mapping[str, str]]] = {
         "unknown_content": "Content that the local parser does not know",
         "provider_option": "An option needs LlamaParse",
         "encoded_text": "File type that LlamaParse does not read",
+        "non_document": "Not a document",
         "not_pdf": "File type that is not routed",
         "duplicate": "Already parsed",
     },

@@ -17,6 +17,7 @@ from domain.job.earlier_releases import sources_of
 from domain.job.encoded_text import is_encoded_text
 from domain.job.fallback import is_fallback
 from domain.job.local_version import has_outdated_pages, local_version_of
+from domain.job.non_documents import is_non_document
 from domain.job.states import FINAL, STATUS_003, JobState, Provenance
 from domain.job.waiting import WaitCause, wait_cause_of
 from domain.money.amounts import to_credits, to_usd
@@ -122,6 +123,10 @@ class JobResponse(ResponseModel):
         description="True if the file is parsed locally because it is e-mail, MHTML, PostScript or mostly Base64, "
         "which LlamaParse does not read. False until the job is priced. Absent before release 0.12.0."
     )
+    is_non_document: bool = Field(
+        description="True if `documents_only` keeps the file local, because it is a private key, JSON, or plain text "
+        "under a name that is not a document's. False until the job is priced, and if `is_encoded_text` is true."
+    )
     simulated: bool = Field(
         description="True if the bundled simulator stood in for the provider. The result and cost are then not real."
     )
@@ -214,6 +219,7 @@ class JobResponse(ResponseModel):
             provenance=job.provenance if has_result else None,
             is_fallback=has_result and is_fallback(job),
             is_encoded_text=is_encoded_text(job),
+            is_non_document=is_non_document(job),
             simulated=is_simulated(job),
             **completeness,
             reason=job.reason,

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple, TypeVar
 from domain.errors import NotFound
 from domain.job.coverage import is_spreadsheet
 from domain.job.document_extensions import has_document_extension
+from domain.job.local_kinds import has_local_kind
 from domain.reach import Reach
 from gateway.http.threads import run_in
 from models.jobs.local_choices import find_kept_contents
@@ -21,7 +22,9 @@ from models.storage.store import CHUNK_BYTES, Store
 from models.tables import Job
 from parsegate_local.file_types.encoded_text import detect_encoded_text, may_name_encoded_text
 from parsegate_local.file_types.file_kind import HEAD_BYTES, may_be_text
-from parsegate_local.file_types.private_keys import MAX_KEY_FILE_BYTES, detect_private_key
+from parsegate_local.file_types.lfs_pointers import detect_lfs_pointer
+from parsegate_local.file_types.non_documents import detect_non_document, has_json_name, may_name_non_document
+from parsegate_local.file_types.private_keys import MAX_KEY_FILE_BYTES
 
 FILES_AT_ONCE: Final = 16
 """An object store takes about 25 ms for each file. These readers use half of the connections that are kept open."""
@@ -78,20 +81,30 @@ async def map_concurrently(read: Callable[[Job], Awaitable[T]], jobs: Sequence[J
 
 
 def _is_never_uploaded(store: Store, job: Job) -> bool:
-    """Whether a job's file is a private key or encoded text. Jobs record only the second, and only since 0.12.0."""
+    """Whether a job's file is a non-document, encoded text or a pointer of Git LFS.
+
+    The file is read, because a job of an earlier release, or one without `documents_only`, does not record that.
+    """
+    filename = job.document.filename
+    if has_local_kind(job) or has_json_name(filename):
+        return True
     if not job.pages_guessed:
         return False  # a PDF or an image
     if _is_word_or_slides(job):
         return False
-    name = _without_added_extension(job.document.filename)
-    may_be_key = job.document.counted_bytes <= MAX_KEY_FILE_BYTES
-    if not may_be_key and not may_name_encoded_text(name):
+    original_name = _without_added_extension(filename)
+    may_be_key_or_pointer = job.document.counted_bytes <= MAX_KEY_FILE_BYTES
+    if not may_be_key_or_pointer and not may_name_non_document(filename) and not may_name_encoded_text(original_name):
         return False
     try:
         if _is_large_binary_file(store, job):
             return False
         with store.open(job.document.raw_path) as content:
-            return detect_private_key(content) or detect_encoded_text(content, name)
+            return (
+                detect_lfs_pointer(content)
+                or detect_non_document(content, filename)
+                or detect_encoded_text(content, original_name)
+            )
     except NotFound:
         return False  # Its redo reports that, at no cost.
 

@@ -17,8 +17,9 @@ from pydantic_core import ErrorDetails
 from typing_extensions import TypeAliasType
 
 from domain.errors import RequestRejected, StoreUnavailable
-from domain.job.documents import ENCODED_TEXT, PageCount
-from domain.job.encoded_text import as_ordinary_text, count_in_mode
+from domain.job.documents import NON_DOCUMENT, PageCount
+from domain.job.encoded_text import as_ordinary_text
+from domain.job.local_kinds import LOCAL_KINDS, count_for_request
 from domain.job.local_only import own_mode
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.routing import ROUTED_KINDS
@@ -33,6 +34,7 @@ from gateway.http.threads import run_in
 from gateway.v1.documents.submission import FIELDS, FILE, form_fields, json_fields
 from llamaparse.file_names import upload_name
 from models.storage.store import CHUNK_BYTES, Store
+from parsegate_local.file_types.non_documents import detect_non_document
 from parsegate_local.file_types.size_limit import size_refusal
 from parsegate_local.pool import MAX_CHILDREN, ParserPool
 
@@ -127,6 +129,7 @@ class Counted:
         copied_pages: their true number, if the file was uploaded. `reused_pages` is a part of the estimate.
         reused_ranges: which pages `reused_pages` counts, if the file was uploaded and others must be paid for.
         size_refusal: says that the file is too large for the local parser, if it was uploaded and is.
+        is_non_document: by its content, or by the kind that an earlier quote gave it.
     """
 
     filename: str
@@ -141,14 +144,16 @@ class Counted:
     copied_pages: int = 0
     reused_ranges: PageSet = EMPTY
     size_refusal: str | None = None
+    is_non_document: bool = False
 
     @property
-    def is_encoded_text(self) -> bool:
-        return self.pages.kind == ENCODED_TEXT
+    def has_local_kind(self) -> bool:
+        return self.pages.kind in LOCAL_KINDS
 
     def in_mode_of(self, submission: Submission) -> Counted:
         """The document as this submission is priced for it."""
-        return replace(self, pages=count_in_mode(self.pages, own_mode(submission)))
+        is_withheld = submission.documents_only and self.is_non_document
+        return replace(self, pages=count_for_request(self.pages, own_mode(submission), is_withheld=is_withheld))
 
 
 @dataclass(frozen=True)
@@ -254,7 +259,13 @@ class PageCounter:
     def _count_content(self, content: BinaryIO, filename: str, limit_s: float) -> Counted:
         pages = self._parsers.count(content, filename, limit_s=limit_s)
         name = upload_name(filename, lambda: self._parsers.detect_extension(content))
-        return Counted(filename, pages, upload_name=name, size_refusal=size_refusal(content, filename))
+        return Counted(
+            filename,
+            pages,
+            upload_name=name,
+            size_refusal=size_refusal(content, filename),
+            is_non_document=detect_non_document(content, filename),
+        )
 
     async def _count_part(
         self,
@@ -338,15 +349,22 @@ def _declared_count(document: object) -> Counted:
     estimated = (
         min(declared.estimated_pages or declared.pages, declared.pages) if declared.pages_guessed else declared.pages
     )
+    is_non_document = declared.kind == NON_DOCUMENT
     pages = PageCount(
         estimated,
         declared.pages_guessed,
-        declared.kind[:20],
+        "text" if is_non_document else declared.kind[:20],
         declared.pages - estimated,
         min(declared.sheets, estimated),
     )
     filename = safe_filename(declared.filename or "document")
-    return Counted(filename, pages, local_pages=declared.local_pages, reused_pages=declared.reused_pages)
+    return Counted(
+        filename,
+        pages,
+        local_pages=declared.local_pages,
+        reused_pages=declared.reused_pages,
+        is_non_document=is_non_document,
+    )
 
 
 def _describe_error(error: ErrorDetails) -> str:

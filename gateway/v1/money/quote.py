@@ -13,7 +13,7 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.errors import NO_CREDITS, RequestRejected
-from domain.job.encoded_text import ENCODED_TEXT_WARNING
+from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.local_only import own_mode
 from domain.job.submission import Submission
 from domain.job.waiting import WaitCause
@@ -91,10 +91,11 @@ class _Line(NamedTuple):
 
 
 class RoutedPages(ResponseModel):
-    """Present with `routing=auto`, reused pages or encoded text: the pages to pay for, and what the others save."""
+    """Present with `routing=auto`, reused pages or a free kind of file: the pages to pay for, and the saving."""
 
     paid_pages: Omittable[int] = Field(
-        default=None, description="With `routing=auto`, reused pages or encoded text, the pages that would be billed."
+        default=None,
+        description="With `routing=auto`, reused pages or a free kind of file, the pages that would be billed.",
     )
     local_pages: Omittable[int] = Field(
         default=None, description="With `routing=auto`, the pages that would be parsed locally, for free."
@@ -115,15 +116,15 @@ class RoutedPages(ResponseModel):
     def set_free_pages(self, lines: Sequence[_Line], submission: Submission, prices: Prices) -> None:
         is_routed = submission.effective_routing is Routing.AUTO
         reused_pages = sum(line.price.reused_pages for line in lines)
-        has_encoded_text = any(line.document.is_encoded_text for line in lines)
-        if not is_routed and not reused_pages and not has_encoded_text:
+        has_local_kind = any(line.document.has_local_kind for line in lines)
+        if not is_routed and not reused_pages and not has_local_kind:
             return
         saved = sum(line.saving.total for line in lines)
         self.paid_pages = sum(line.paid_pages for line in lines)
         self.saved_credits = to_credits(saved)
         self.saved_usd = to_usd(saved, prices.usd_per_credit)
         if is_routed:
-            self.local_pages = sum(line.price.local_pages for line in lines if not line.document.is_encoded_text)
+            self.local_pages = sum(line.price.local_pages for line in lines if not line.document.has_local_kind)
             self.routing_saved_credits = to_credits(sum(line.saving.routing for line in lines))
         if reused_pages:
             self.reused_pages = reused_pages
@@ -141,6 +142,7 @@ class FileQuote(RoutedPages):
     With `routing=auto`, `credits` is the price of the `paid_pages`, and `routing_note` says why all pages are priced.
     Pages of an uploaded file that are already paid for count as `reused_pages`, and are not priced.
     A file of the kind `encoded_text`, such as e-mail, is parsed locally. It costs nothing and saves nothing.
+    With `documents_only`, the same holds for the kind `non_document`, such as a private key.
     """
 
     filename: Filename
@@ -177,7 +179,7 @@ class FileQuote(RoutedPages):
     )
     routing_note: Omittable[str] = Field(
         default=None,
-        description="Why every page is priced despite `routing=auto`, why encoded text is free, "
+        description="Why every page is priced despite `routing=auto`, why encoded text or a non-document is free, "
         "or that the local parser will refuse the file for its size.",
     )
     price_note: Omittable[str] = Field(default=None, description="Why the document can cost more, for people.")
@@ -330,11 +332,11 @@ class Quotes(Resource):
     ) -> _Priced | Unpriced:
         if isinstance(document, Unpriced):
             return document
-        if document.is_encoded_text:
-            document = replace(document, routing_note=ENCODED_TEXT_WARNING)
+        if document.has_local_kind:
+            document = replace(document, routing_note=LOCAL_KINDS[document.pages.kind].warning)
         else:
             document = with_reused_pages(self._settings, now, submission, document)
-        is_parsed_locally = document.is_encoded_text or mode is Mode.MOCK
+        is_parsed_locally = document.has_local_kind or mode is Mode.MOCK
         if is_parsed_locally and document.size_refusal:
             document = replace(document, routing_note=document.size_refusal)
         try:
@@ -362,7 +364,7 @@ class Quotes(Resource):
         now: datetime,
     ) -> _Line:
         document, price = priced
-        if document.is_encoded_text:
+        if document.has_local_kind:
             return _Line(document, price, fit, paid_pages=0, saving=Saving(), may_cost_more=None, is_repeat=False)
         plan = price.plan
         paid_pages = plan.wanted if submission.split and not plan.floor else _page_limit(plan, fit, capacities, now)

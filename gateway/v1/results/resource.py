@@ -14,7 +14,7 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.job.coverage import has_readable_result
-from domain.job.encoded_text import is_encoded_text
+from domain.job.local_kinds import has_local_kind
 from domain.job.states import FINAL, Provenance
 from domain.result.completeness import Completeness
 from domain.result.stored import pages_of
@@ -95,11 +95,12 @@ class PageResponse(ResponseModel):
     error: str | None = Field(description="Why the page could not be parsed.")
     provenance: Provenance = Field(
         description="The page's source: the provider (`real`), `cached`, routing (`local`), or the local parser in "
-        "local mode, as a fallback or for encoded text (`mock`)."
+        "local mode, as a fallback, or for encoded text or a non-document (`mock`)."
     )
     reason: str | None = Field(
         description="With `routing=auto`, a stable code that says why the page was parsed there, such as `table`. "
-        "It is `encoded_text` for a file that LlamaParse does not read, with or without routing."
+        "With or without routing, it is `encoded_text` for a file that LlamaParse does not read, and `non_document` "
+        "for one that `documents_only` kept local."
     )
     warnings: Omittable[list[str]] = Field(
         default=None,
@@ -274,7 +275,7 @@ def _render_pages(parts: ResultParts, job_fields: Mapping[str, Any]) -> bytes:
 def _render_part(parts: ResultParts, name: str, job_fields: Mapping[str, Any]) -> bytes:
     """Append the job's fields to the provider's JSON without decoding it, which would take ten times the memory."""
     encoded = parts.read_json(name) or b""
-    if name == "forms" and is_encoded_text(parts.job):
+    if name == "forms" and has_local_kind(parts.job):
         encoded = b'{"pages": []}'  # An ignored option gets a warning, and must not fail a folder of forms.
     if not _JSON_OBJECT_START.match(encoded):
         raise Problem(404, "not_in_result", f"This result has no {name}. {_MISSING_PART_HINTS[name]}")

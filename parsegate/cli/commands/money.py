@@ -85,7 +85,7 @@ def quote(
     if not files:
         raise RequestRejected("Found no documents to quote.")
     check_document_id(fields, len(files))
-    show_quote(files, fields, as_json)
+    show_quote(files, {**fields, "documents_only": True}, as_json)
 
 
 def warn_of_keys(paths: Sequence[str]) -> None:
@@ -108,7 +108,7 @@ def _show_estimate(
         paths, fields, settings, exclude=exclude, logs_progress=not as_json, warns_of_patterns=not as_json
     )
     left_out = estimate.inventory.left_out
-    if not estimate.inventory.files and not estimate.inventory.encoded_text:
+    if not estimate.inventory.files and not estimate.inventory.parsed_locally:
         if not left_out:
             message = "Found no documents to quote. Hidden files and earlier results are skipped."
             raise RequestRejected(" ".join([message, *estimate.notes]))

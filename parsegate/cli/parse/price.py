@@ -14,8 +14,8 @@ from decimal import Decimal
 from typing import Any
 
 from domain.job.document_extensions import has_document_extension
-from domain.job.documents import ENCODED_TEXT
 from domain.job.duplicates import work_key
+from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.page_sets import PageSet
 from domain.money.amounts import from_credits, to_usd
 from domain.money.prices import CreditRate, Prices
@@ -64,7 +64,7 @@ def distinct_documents(
     by_work: dict[object, list[Task]] = {}
     with closing(ParserPool(max_children=1)) as parsers:
         for task, file in quotes.items():
-            if file["kind"] == ENCODED_TEXT:
+            if file["kind"] in LOCAL_KINDS:
                 by_work[task] = [task]  # It is not uploaded, so it pays for no duplicate.
                 continue
             name = name_for_provider(parsers, task.input)
@@ -98,9 +98,18 @@ def price_with_routing(
     stored = {item: PageSet.parse(file.get("reused_page_ranges")) for item, file in quotes.items()}
     deadline = time.monotonic() + TIME_LIMIT_S
     with closing(Readers()) as readers:
-        # The server has accepted the files' sizes.
+        # The server has accepted the files' sizes, and would bill each of them.
         estimate = estimate_inputs(
-            readers, inputs, options, [terms], prices.rate, sys.maxsize, deadline, stored, reuses_pages=reuses_pages
+            readers,
+            inputs,
+            options,
+            [terms],
+            prices.rate,
+            sys.maxsize,
+            deadline,
+            stored,
+            reuses_pages=reuses_pages,
+            documents_only=False,
         )
     verdicts = estimate.division.verdicts
     _, routed_usd, routing_saved_usd = round_dollars(estimate, estimate.total)
@@ -109,7 +118,7 @@ def price_with_routing(
         routing_saved_usd = price_saving(first_requests, terms, prices.rate).saved_usd
 
     unrouted = price_without_routing(quotes.values(), prices.rate)
-    # The encoded text among the inputs is billed: the server is of an earlier release, or the run's mode is real.
+    # The encoded text among the inputs is billed, because the run's mode is real.
     left_out = {*estimate.inventory.left_out, *estimate.inventory.encoded_text}
     unread = (quotes[item] for item in inputs if item.shown in left_out)
     by_file = {file.input: round(one.get(LOCAL, 0)) for file, one in verdicts.items()}

@@ -21,4 +21,7 @@ def is_private_key(path: str) -> bool:
 
 def key_warning(name: str) -> str:
     """Return the warning about a key that the command line names."""
-    return f"warning   {printable(name)}: It is a private key. Parsing it may upload it to LlamaParse."
+    return (
+        f"warning   {printable(name)}: It is a private key. "
+        "It is uploaded only if it is the only input, with --mode real. Otherwise it is parsed locally."
+    )

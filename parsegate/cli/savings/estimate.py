@@ -135,6 +135,7 @@ def estimate_inputs(
     stored: Mapping[Input, PageSet],
     *,
     reuses_pages: bool,
+    documents_only: bool = True,
 ) -> Estimate:
     """Price files on each of the `terms`.
 
@@ -142,8 +143,11 @@ def estimate_inputs(
         deadline: a `time.monotonic` value.
         stored: the pages to leave out, because they are already paid for.
         reuses_pages: a file's copies are free.
+        documents_only: as the field of a submission.
     """
-    inventory = count_files(readers, inputs, options, max_bytes, READ_LIMIT_S, reuses_pages=reuses_pages)
+    inventory = count_files(
+        readers, inputs, options, max_bytes, READ_LIMIT_S, reuses_pages=reuses_pages, documents_only=documents_only
+    )
     unpaid = (replace(file, selected=file.selected - stored.get(file.input, EMPTY)) for file in inventory.files)
     inventory.files = [file for file in unpaid if file.selected]
     division = divide_pages(readers, inventory.files, deadline)

@@ -15,13 +15,15 @@ from typing import Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, RequestRejected
 from domain.job.document_extensions import has_document_extension
-from domain.job.documents import ENCODED_TEXT, PageCount
+from domain.job.documents import ENCODED_TEXT, NON_DOCUMENT, PageCount
 from domain.job.duplicates import work_key
+from domain.job.local_kinds import LOCAL_KINDS, count_for_request
 from domain.job.page_sets import PageSet
 from domain.job.routing import Unrouted, why_unrouted
 from llamaparse.file_names import upload_name
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.savings.readers import Readers
+from parsegate_local.file_types.non_documents import detect_non_document
 from parsegate_local.file_types.size_limit import LARGE_MAILBOX_ADVICE, size_refusal
 from parsegate_local.file_types.text_kind import is_mailbox
 from parsegate_local.pool import ParserInternalError, ParserPool
@@ -60,6 +62,7 @@ class Inventory:
         lookalikes: the files with an earlier one's bytes, but not its work. They may be billed, or come from a cache.
         left_out: for the name of each file that cannot be priced, the reason.
         encoded_text: the names of the files that are parsed locally in any case. They cost and save nothing.
+        non_documents: the same for the files that `documents_only` keeps local.
         other_types: the files in a folder that were skipped, because neither parser reads their type.
         private_keys: the keys in a folder, which were skipped too.
         unread: how many files there was no time for. The weights of `files` make up for them.
@@ -70,9 +73,16 @@ class Inventory:
     lookalikes: set[Input] = field(default_factory=set)
     left_out: dict[str, str] = field(default_factory=dict)
     encoded_text: list[str] = field(default_factory=list)
+    non_documents: list[str] = field(default_factory=list)
     other_types: Sequence[str] = ()
     private_keys: Sequence[str] = ()
     unread: int = 0
+
+    @property
+    def parsed_locally(self) -> dict[str, str]:
+        """For the name of each file in `encoded_text` and `non_documents`, why it is not uploaded."""
+        reasons = dict.fromkeys(self.encoded_text, LOCAL_KINDS[ENCODED_TEXT].warning)
+        return reasons | dict.fromkeys(self.non_documents, LOCAL_KINDS[NON_DOCUMENT].warning)
 
 
 def count_files(
@@ -83,6 +93,7 @@ def count_files(
     limit_s: float = math.inf,
     *,
     reuses_pages: bool = True,
+    documents_only: bool = True,
 ) -> Inventory:
     """Count the pages of every distinct file, or of as large a random sample as `limit_s` allows.
 
@@ -91,17 +102,22 @@ def count_files(
     """
     inventory = Inventory()
     usable = _usable_sizes(inputs, max_bytes, inventory)
-    sizes = _distinct_sizes(readers, usable, options, inventory, reuses_pages=reuses_pages)
+    sizes = _distinct_sizes(
+        readers, usable, options, inventory, reuses_pages=reuses_pages, documents_only=documents_only
+    )
     lots = random.Random(0)  # noqa: S311 - the same files get the same answer
     priorities = {item: _importance(size) / (1 - lots.random()) for item, size in sizes.items()}
     ordered = sorted(sizes, key=priorities.__getitem__, reverse=True)
-    read = dict(readers.run("Reading files", partial(_count, readers.parsers, options), ordered, limit_s=limit_s))
+    count_one = partial(_count, readers.parsers, options, documents_only=documents_only)
+    read = dict(readers.run("Reading files", count_one, ordered, limit_s=limit_s))
     inventory.unread = len(ordered) - len(read)
     threshold = priorities[ordered[len(read)]] if inventory.unread else 0.0
     for item, size in sizes.items():
         match read.get(item):
             case CountedFile() as file if file.count.kind == ENCODED_TEXT:
                 inventory.encoded_text.append(item.shown)
+            case CountedFile() as file if file.count.kind == NON_DOCUMENT:
+                inventory.non_documents.append(item.shown)
             case CountedFile() as file:
                 unrouted = Unrouted.DUPLICATE if item in inventory.lookalikes else file.unrouted
                 inventory.files.append(replace(file, unrouted=unrouted, weight=max(1.0, threshold / _importance(size))))
@@ -166,6 +182,7 @@ def _distinct_sizes(
     inventory: Inventory,
     *,
     reuses_pages: bool,
+    documents_only: bool,
 ) -> dict[Input, int]:
     """Record the copies, and return the sizes of the other files. Without reuse, a copy is only a lookalike."""
     keys: dict[Input, object] = dict(sizes)
@@ -181,7 +198,7 @@ def _distinct_sizes(
                 advance(1)
     originals: dict[object, Input] = {}
     for item, digest in keys.items():
-        if item.has_encoded_text():
+        if item.has_encoded_text() or (documents_only and item.is_non_document()):
             continue  # It is not uploaded, so its copy under a name such as .txt is paid for.
         work = work_key(str(digest), name_for_provider(readers.parsers, item), "", options, base_url="", tenant=None)
         original = originals.setdefault(work or item, item)
@@ -202,16 +219,18 @@ def _digest(content: BinaryIO) -> object:
     return hashlib.file_digest(content, "sha256").digest()  # type: ignore[call-overload]
 
 
-def _count(parsers: ParserPool, options: Mapping[str, Any], item: Input) -> CountedFile | str:
+def _count(parsers: ParserPool, options: Mapping[str, Any], item: Input, *, documents_only: bool) -> CountedFile | str:
     """Count a file's pages, or return why it cannot be priced."""
     try:
         with open(item.location, "rb") as content:
             count = parsers.count(content, item.filename)
+            is_withheld = documents_only and detect_non_document(content, item.filename)
+            count = count_for_request(count, mode=None, is_withheld=is_withheld)
             if count.kind == "pdf" and count.guessed:
                 return _why_unreadable(parsers, content, item.filename)
-            if count.kind == ENCODED_TEXT and (refusal := size_refusal(content, item.filename)):
+            if count.kind in LOCAL_KINDS and (refusal := size_refusal(content, item.filename)):
                 return refusal
-            if count.kind != ENCODED_TEXT and not has_document_extension(name_for_provider(parsers, item)):
+            if count.kind not in LOCAL_KINDS and not has_document_extension(name_for_provider(parsers, item)):
                 return "LlamaParse does not read this type of file."
     except OSError as error:
         return describe_read_error(error)

@@ -14,7 +14,8 @@ from typing import Any, Final
 
 import click
 
-from domain.job.encoded_text import ENCODED_TEXT_WARNING, WHY_NOT_UPLOADED
+from domain.job.encoded_text import WHY_NOT_UPLOADED
+from domain.job.non_documents import WHAT_IS_NO_DOCUMENT
 from domain.job.page_classes import PageReason
 from domain.job.routing import Unrouted
 from domain.money.amounts import CENT, format_usd_estimate, to_credits
@@ -86,7 +87,7 @@ def estimate_json(estimate: Estimate) -> dict[str, Any]:
     inventory = estimate.inventory
     total = estimate.total
     left_out = inventory.left_out | dict.fromkeys(inventory.other_types, OTHER_TYPE)
-    left_out |= dict.fromkeys(inventory.encoded_text, ENCODED_TEXT_WARNING)
+    left_out |= inventory.parsed_locally
     left_out |= dict.fromkeys(inventory.private_keys, PRIVATE_KEY)
     return {
         "documents": _documents(inventory),
@@ -252,6 +253,11 @@ def _not_counted(estimate: Estimate) -> Iterator[str]:
         yield _wrap(
             f"Left out {pluralize(len(inventory.encoded_text), 'file')} that the local parser reads for free, "
             f"because {WHY_NOT_UPLOADED}. That is not counted as a saving."
+        )
+    if inventory.non_documents:
+        yield _wrap(
+            f"Left out {pluralize(len(inventory.non_documents), 'file')} that the local parser reads for free, "
+            f"because {WHAT_IS_NO_DOCUMENT} is not uploaded. That is not counted as a saving."
         )
     if inventory.left_out:
         yield f"Left out {pluralize(len(inventory.left_out), 'file')} that cannot be priced:"

@@ -67,5 +67,5 @@ def priced_as_ordinary_text(kind="text"):
     """Price jobs as the releases before 0.12.0 do: without their Base64, which leaves one page of each sample."""
     count = PageCount(1, guessed=True, kind=kind, headroom=4)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("actors.steps.budget_check.count_for_job", lambda *_: count, raising=False)
+        patch.setattr("actors.steps.budget_check.count_for_job", lambda *_, **__: count, raising=False)
         yield

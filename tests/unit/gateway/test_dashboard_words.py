@@ -3,7 +3,7 @@
 import pytest
 
 from domain.errors import PERMANENT_FAILURES, TRANSIENT_FAILURES
-from domain.job.documents import ENCODED_TEXT
+from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.page_classes import PageReason
 from domain.job.routing import Unrouted
 from domain.job.states import FROM_LOCAL_PARSER, AttemptState, JobState, Provenance
@@ -27,7 +27,7 @@ CODES = {
     "state": JobState,
     "attempt": AttemptState,
     "provenance": set(Provenance) - FROM_LOCAL_PARSER,
-    "page_reason": [*PageReason, *Unrouted, ENCODED_TEXT],
+    "page_reason": [*PageReason, *Unrouted, *LOCAL_KINDS],
     "tier": TIERS,
     "mode": Mode,
     "scope": TokenScope,

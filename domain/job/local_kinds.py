@@ -1,0 +1,84 @@
+"""The kinds of file that are parsed locally in place of an upload: whole, for free, and apart from any paid pages.
+
+`domain.job.encoded_text` and `domain.job.non_documents` give the reasons. A count has such a kind only if its rule
+applies to the request, so later steps go by the kind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from domain.job.documents import ENCODED_TEXT, NON_DOCUMENT, PageCount
+from domain.job.encoded_text import ENCODED_TEXT_WARNING, NOT_UPLOADED, as_ordinary_text
+from domain.job.local_only import own_mode
+from domain.job.non_documents import NON_DOCUMENT_NOT_UPLOADED, NON_DOCUMENT_WARNING
+from domain.job.routing import provider_options
+from domain.job.rows import JobRow
+from domain.settings import Mode
+
+_MAX_OPTIONS_CHARS: Final = 200
+"""The names of unknown options can have any length."""
+
+
+class LocalKind(NamedTuple):
+    """Why the files of a kind are not uploaded.
+
+    Attributes:
+        name: the kind of their `PageCount`, and the reason on each page of a result.
+        warning: the first warning of a result.
+        refusal_ending: follows a refusal of the local parser.
+    """
+
+    name: str
+    warning: str
+    refusal_ending: str
+
+
+LOCAL_KINDS: Final[Mapping[str, LocalKind]] = {
+    ENCODED_TEXT: LocalKind(ENCODED_TEXT, ENCODED_TEXT_WARNING, NOT_UPLOADED),
+    NON_DOCUMENT: LocalKind(NON_DOCUMENT, NON_DOCUMENT_WARNING, NON_DOCUMENT_NOT_UPLOADED),
+}
+
+
+def count_for_request(count: PageCount, mode: Mode | None, *, is_withheld: bool) -> PageCount:
+    """The count to price a request by. A file to which both rules apply is encoded text.
+
+    Args:
+        mode: the one that the submitter chose. With `real`, encoded text is ordinary text.
+        is_withheld: the request has `documents_only`, and its file is not a document.
+    """
+    if mode is Mode.REAL:
+        count = as_ordinary_text(count)
+    if is_withheld and count.kind != ENCODED_TEXT:
+        # Always an estimate, because a job stores no other count.
+        return PageCount(count.pages, guessed=True, kind=NON_DOCUMENT)
+    return count
+
+
+def local_kind_of(job: JobRow) -> LocalKind | None:
+    """The kind that a job was priced as, if it is one of these."""
+    return None if job.page_count is None else LOCAL_KINDS.get(job.page_count.get("kind", ""))
+
+
+def has_local_kind(job: JobRow) -> bool:
+    """True if a job is parsed locally because of what its file is."""
+    return local_kind_of(job) is not None
+
+
+def job_mode(job: JobRow) -> Mode | None:
+    """The mode that a job has by its file, its tag or its own choice. None if it follows the server's."""
+    return Mode.MOCK if has_local_kind(job) else own_mode(job)
+
+
+def ignored_option_warnings(job: JobRow, kind: LocalKind) -> list[str]:
+    """The warnings about those parts of a request that have no effect on such a file."""
+    warnings = []
+    options = dict(job.options)
+    page_ranges = options.pop("page_ranges", None) or {}
+    if any(page_ranges.values()):
+        warnings.append("The page selection was ignored, because the file has no fixed pages. The result is all of it.")
+    if ignored := provider_options(options, job.reader_format, kind=kind.name):
+        names = ", ".join(ignored)[:_MAX_OPTIONS_CHARS]
+        warnings.append(f"These options were ignored, because only LlamaParse can honour them: {names}.")
+    return warnings
