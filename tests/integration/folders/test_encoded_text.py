@@ -66,10 +66,6 @@ def test_a_quote_has_neither_a_price_nor_a_saving_for_it(site):
     assert "for free" in run_for_free(site, "quote", "in")
 
 
-def test_a_quote_names_the_first_release_that_bills_no_encoded_text(site):
-    assert "older than 0.13.0" in run_for_free(site, "quote", "in")
-
-
 def test_a_retry_is_not_advised_for_a_truncated_result_of_its_source(site, tmp_path):
     Path("in/a.doc").write_bytes(wiki_export(tmp_path.name))
     parse = ("parse", "in/a.doc", "-o", "out")

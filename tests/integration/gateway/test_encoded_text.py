@@ -198,9 +198,9 @@ def test_a_redo_skips_the_local_mail_of_earlier_releases(site, monkeypatch):
     with priced_as_ordinary_text():
         for name in ("a.eml", "Inbox", "a.mbox.txt", "stdin.txt", "chosen.txt"):
             run(site, submit(site, mailbox(), name))
-        for name in ("memo", "later memo"):
+        for name in ("memo.txt", "later memo.txt"):
             run(site, submit(site, MEMO, name))
-    assert redo_names(site) == ["chosen.txt", "memo"]
+    assert redo_names(site) == ["chosen.txt", "memo.txt"]
 
 
 def test_a_retry_of_an_earlier_redo_does_not_upload_it(site):

@@ -1,8 +1,9 @@
-"""Square brackets in ``--exclude``, and the warnings about patterns that miss."""
+"""Square brackets and letter case in ``--exclude``, and the patterns that miss."""
 
 import os
 from pathlib import Path
 
+import click
 import pytest
 
 from parsegate.cli.parse.inputs import Finder
@@ -43,9 +44,9 @@ def test_square_brackets_are_a_class_and_also_match_themselves(argument, pattern
 
 @folder_or_pattern
 def test_one_line_names_the_patterns_that_left_nothing_out(argument, capsys):
-    find(argument, "*.{env,log}", "Report.pdf", "private,old")
+    find(argument, "*.{tmp,log}", "Report.pdf", "legal,new")
     [line] = capsys.readouterr().err.splitlines()
-    assert "'*.{env,log}', 'private,old'" in line
+    assert "'*.{tmp,log}', 'legal,new'" in line
     assert "not searched" not in line
 
 
@@ -67,26 +68,32 @@ def test_a_left_out_folder_is_not_searched(capsys, monkeypatch):
 
 @folder_or_pattern
 @pytest.mark.parametrize(
-    ("pattern", "count", "example"),
-    [("*.pdf", "1 file", "in/Old/c.PDF"), ("old/", "2 files", "in/Old/b.pdf"), ("IN", "6 files", "in/Old/b.pdf")],
+    ("pattern", "left_out"),
+    [
+        ("C.pdf", {"Old/c.PDF"}),
+        ("old/", {"Old/b.pdf", "Old/c.PDF"}),
+        ("[hr] PRIVATE", {"[HR] private/a.pdf"}),
+        ("[!a-z]eport.pdf", {"Report.pdf"}),
+    ],
 )
-def test_files_that_a_pattern_misses_by_case_are_taken_with_a_warning(argument, pattern, count, example, capsys):
-    assert "Old/c.PDF" in find(argument, pattern)
-    line = capsys.readouterr().err.splitlines()[-1]
-    assert count in line
-    assert example in line
-
-
-def test_a_file_that_another_pattern_leaves_out_is_not_missed(capsys):
-    find("in", "*.pdf", "*.PDF")
+def test_a_pattern_matches_with_or_without_regard_to_case(argument, pattern, left_out, capsys):
+    assert FILES - find(argument, pattern) == left_out
     assert not capsys.readouterr().err
 
 
-def test_a_url_counts_and_is_named_without_its_secret(capsys):
-    url = "https://example.org/A.PDF?token=secret"
-    find(url, "*.PDF")
+@folder_or_pattern
+@pytest.mark.parametrize("pattern", ["legal,old", "legal, Old", "legal|Old", "Old,", "*.{pdf,log}", "(legal|old)/"])
+def test_a_list_of_patterns_is_an_error_if_a_part_would_match(argument, pattern):
+    with pytest.raises(click.BadParameter):
+        find(argument, pattern)
+
+
+@pytest.mark.parametrize("name", ["Old, new", "Old|new"])
+def test_a_name_may_have_a_comma_or_a_bar(name):
+    Path("in", name).write_text(name)
+    assert find("in", name) == FILES
+
+
+def test_a_url_counts_in_any_case(capsys):
+    assert find("https://example.org/A.PDF?token=secret", "*.pdf") == set()
     assert not capsys.readouterr().err
-    find(url, "*.pdf")
-    warnings = capsys.readouterr().err
-    assert "example.org" in warnings
-    assert "secret" not in warnings

@@ -12,6 +12,7 @@ import pytest
 from parsegate.cli.parse.inputs import Finder
 from parsegate.cli.parse.manifest import open_manifest
 from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.samples.private_keys import pem, service_account
 
 
 @pytest.fixture(autouse=True)
@@ -99,6 +100,31 @@ def test_urls_are_named_by_their_last_segment():
 def test_standard_input_is_named_by_its_content_or_the_flag(monkeypatch, content, name, label):
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(content)))
     assert find("-", "-", stdin_name=name) == ([label], [])
+
+
+@pytest.mark.parametrize(
+    ("content", "name", "expected"),
+    [
+        (b"words", None, False),
+        (b"words", "prod.env", True),
+        (pem().encode(), None, True),
+        (service_account().encode(), None, True),
+        (pem().encode(), "notes.txt", True),
+    ],
+    ids=["text", "named text", "key", "service account", "named key"],
+)
+def test_unnamed_standard_input_is_a_document_unless_it_is_a_key(monkeypatch, content, name, expected):
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(content)))
+    with open_manifest(Path("out"), print) as manifest:
+        [item] = Finder(manifest, Path("data"), pytest.fail, print).find(["-"], name)
+        assert item.is_non_document() == expected
+
+
+def test_a_url_or_an_unreadable_file_is_left_to_the_server():
+    create("prod.env")
+    items = Finder(None, Path("data"), pytest.fail, print).find(["prod.env", "https://example.org/a.json"])
+    Path("prod.env").unlink()
+    assert [item.is_non_document() for item in items] == [False, False]
 
 
 @pytest.mark.parametrize("argument", ["in", "in/**", "in/**/*.jpg", "in/*/*/*"])
