@@ -58,6 +58,7 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
         FIX_SENDER,
     ),
     "bad_signature": FIX_SENDER,
+    "lfs_pointer": FIX_DOCUMENT,
     **dict.fromkeys(
         ("malformed_limit", "unknown_limit", "field_ignored", "token_name_taken", "invalid_base64", "message_refused"),
         FIX_REQUEST,
@@ -103,6 +104,7 @@ DESCRIPTIONS: Final[Mapping[str, str]] = {
     "budget_exhausted": "A budget is exhausted, and `PARSEGATE_ON_BUDGET_EXHAUSTED` is `reject`.",
     "idempotency_key_reused": "The `Idempotency-Key`, or the `document_id` sent with it, was used for another request.",
     "malformed_limit": "A rate limit must be COUNT/SECONDS, such as 50/10.",
+    "lfs_pointer": "The file is a pointer of Git LFS, not the document. Run `git lfs pull`.",
     "not_priced": "The file is audio or video, an option has no known price, or the tier is unknown.",
     "http_404, http_422, ...": "The provider rejected the call with this status. The message has its explanation.",
     "source_http_404, ...": "The `source_url` server responded with this status.",
