@@ -28,7 +28,7 @@ from domain.settings import Mode
 from models.db.rows import build_row, columns_of
 from models.jobs import queue, records
 from models.jobs.duplicates import work_keys_of
-from models.jobs.encoded_text import count_for_job
+from models.jobs.local_kinds import count_for_job
 from models.jobs.schedule import claim_waiting
 from models.jobs.snapshot import Snapshot
 from models.leases import ADMISSION_ENQUEUED

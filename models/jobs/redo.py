@@ -13,10 +13,9 @@ from peewee import fn
 from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
 from domain.job.callers import Caller
 from domain.job.coverage import inherited_pages, remaining_pages, retryable_pages
-from domain.job.documents import ENCODED_TEXT
-from domain.job.encoded_text import is_encoded_text
 from domain.job.fallback import has_mock_pages
 from domain.job.local_choice import NO_FLAGS, JobMode, LocalFlags
+from domain.job.local_kinds import LOCAL_KINDS, has_local_kind
 from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import has_earlier_version
 from domain.job.options import check_options
@@ -115,7 +114,7 @@ def _redoable_jobs(selection: RedoSelection) -> Any:
             (Job.provenance == Provenance.MOCK) | Job.fallback_pages.is_null(False),
             Document.deleted_at.is_null(),
             ~is_local_only(),
-            ~fn.coalesce(Job.page_count.cast("TEXT"), "").contains(ENCODED_TEXT),
+            *(~fn.coalesce(Job.page_count.cast("TEXT"), "").contains(kind) for kind in LOCAL_KINDS),
             ~fn.EXISTS(redone),
         )
     )
@@ -256,7 +255,7 @@ def check_retryable(job: Job, flags: LocalFlags = NO_FLAGS) -> None:
 
 def _has_pages_to_upload(job: Job) -> bool:
     """Whether a job has completed with local pages that the provider could parse instead."""
-    return job.state == JobState.COMPLETED and has_mock_pages(job) and not is_encoded_text(job)
+    return job.state == JobState.COMPLETED and has_mock_pages(job) and not has_local_kind(job)
 
 
 def _check_same_tier(later: Job, tier: str | None) -> None:
@@ -301,6 +300,9 @@ def _resubmit(
     columns |= mode._asdict()
     columns["tier"] = tier or job.tier
     columns["requested_by"] = caller
+    # A stored job of a command may lack the field, and be for a secret that lay among documents.
+    if job.requested_by is Caller.COMMAND and job.mode is not Mode.REAL:
+        columns["documents_only"] = True
     columns["is_private"] = job.is_private or is_private_token(token)
     # A job that lacks no page is retried to renew its local ones, and keeps those that were paid for.
     has_paid_pages = job.paid_pages > 0 or inherited_pages(job) is not None

@@ -61,6 +61,7 @@ class RetryResponse(SubmissionResponse):
     """A new job that replaces an earlier one."""
 
     redoes: Id = Field(description="The earlier job that this one repeats.")
+    is_kept_local: bool = Field(default=False, description="True if it stays local, because local mode was chosen.")
 
 
 class JobCancel(Resource):
@@ -148,6 +149,7 @@ class JobRetry(Resource):
             document_id=job.document.given_id,
             state=job.state,
             redoes=job_id,
+            is_kept_local=job.is_kept_local,
         )
 
     async def retry(

@@ -13,8 +13,8 @@ import falcon.asgi
 
 from domain.config.storage_quotas import StorageQuotas
 from domain.job.callers import Caller, caller_of
-from domain.job.encoded_text import is_encoded_text
 from domain.job.fallback import was_meant_to_be_local
+from domain.job.local_kinds import has_local_kind
 from domain.job.states import FINAL
 from domain.job.submission import Submission
 from domain.ratelimit.policy import configured_limits
@@ -213,7 +213,7 @@ class Documents(Resource):
         """Retry a repeated document with the provider, if it was parsed in local mode."""
         job = repeated.job
         has_ended_locally = job.state in FINAL and job.replaced_by is None and was_meant_to_be_local(job)
-        if not has_ended_locally or is_encoded_text(job):
+        if not has_ended_locally or has_local_kind(job):
             return repeated
         retry = create_retry(
             job,

@@ -12,11 +12,14 @@ import click
 
 from domain.errors import ParsegateError, ProviderRejected, RequestRejected
 from domain.job.states import JobState
-from parsegate.cli.commands.money import file_part, show_quote, warn_of_keys
+from domain.settings import Mode
+from parsegate.cli.commands.money import file_part, warn_of_keys
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
+from parsegate.cli.commands.submissions import FileSubmission, plan_submissions, quote_submissions
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import mode_name, sentence
+from parsegate.cli.local_mode import upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate.cli.submission_options import check_document_id, form_fields, submission_options
 from parsegate_client import APIError, AuthenticationError, Client
@@ -34,8 +37,9 @@ MODES = ("real", "mock", "hybrid")
     default=None,
     type=Choice(MODES),
     metavar="[real|local|hybrid]",
-    help="Override the current mode for these documents. Requires an admin token.",
+    help="Override the current mode for these documents. real and hybrid require an admin token.",
 )
+@upload_local_option
 @click.option("--wait", is_flag=True, help="Wait for the jobs to finish. Exit with status 1 unless all complete.")
 @click.option("--dry-run", is_flag=True, help="Show the cost without submitting.")
 @json_option
@@ -43,11 +47,15 @@ def submit(
     files: Sequence[Path],
     fields: Mapping[str, Any],
     mode: str | None,
+    upload_local: bool,
     wait: bool,
     dry_run: bool,
     as_json: bool,
 ) -> None:
     """Submit documents for parsing.
+
+    A file for which local mode was chosen earlier stays local, unless you add --upload-local or --mode real. One that
+    the server knows as local-only gets that tag.
 
     Example: parsegate submit policy.pdf --wait
     """
@@ -55,13 +63,13 @@ def submit(
 
     check_document_id(fields, len(files))
     warn_of_keys([str(path) for path in files])
-    if mode is not None:
-        fields = {**fields, "mode": mode}
-    if dry_run:
-        show_quote(files, fields, as_json)
-        return
     with connect(timeout_s=UPLOAD_TIMEOUT_S) as client:
-        jobs, failure = _submit_all(client, files, fields)
+        given = None if mode is None else Mode(mode)
+        submissions = plan_submissions(client, files, fields, given, upload_local=upload_local, dry_run=dry_run)
+        if dry_run:
+            quote_submissions(submissions, as_json)
+            return
+        jobs, failure = _submit_all(client, submissions)
         if wait and failure is None:
             from parsegate.cli.watch import watch_jobs
 
@@ -81,11 +89,11 @@ def submit(
 
 
 def _submit_all(
-    client: Client, files: Sequence[Path], fields: Mapping[str, Any]
+    client: Client, submissions: Sequence[FileSubmission]
 ) -> tuple[list[dict[str, Any]], BaseException | None]:
     """Submit files in order until one fails. Return the jobs created and the error, if any."""
     jobs: list[dict[str, Any]] = []
-    for path in files:
+    for path, fields in submissions:
         try:
             jobs.append(_submit(client, path, fields))
         except (ParsegateError, ClientError, KeyboardInterrupt) as error:
@@ -136,7 +144,7 @@ def set_mode(name: str, as_json: bool) -> None:
     """Set the mode of every process.
 
     The change applies within a second. Switching to real or hybrid also retries the provider immediately, even if
-    calls to it were paused.
+    calls to it were paused. Local mode lasts until the next 'mode set', and the documents that it accepted stay local.
 
     Example: parsegate mode set hybrid
     """

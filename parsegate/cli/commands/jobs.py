@@ -16,13 +16,13 @@ from domain.job.states import FINAL, JobState
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.client import print_outcomes, print_warnings
 from parsegate.cli.commands.parameters import SECONDS, Choice, confirm
+from parsegate.cli.commands.redo import redo_jobs
 from parsegate.cli.commands.retry import retry_jobs
 from parsegate.cli.connection import call, call_once, connect, is_server_down, is_server_running
 from parsegate.cli.data_choice import reads_data
-from parsegate.cli.formatting import format_dollars, pluralize
+from parsegate.cli.formatting import pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id, resolve_job_ids
 from parsegate.cli.output import json_option, print_json, print_result
-from parsegate.cli.quote_notes import rate_note
 from parsegate_client import Client, ConnectionFailed
 
 
@@ -149,7 +149,7 @@ _YEAR_S: Final = 365 * 24 * 60 * 60
 
 def _is_local(client: Client, job: Mapping[str, Any]) -> bool:
     """Whether the local parser does all of a job: by its file, its tag, its own mode, or else the active mode."""
-    if job.get("is_encoded_text") or has_local_only_tag(job["tags"]):
+    if job.get("is_encoded_text") or job.get("is_non_document") or has_local_only_tag(job["tags"]):
         return True
     mode = job.get("mode") or call(client, "GET", "/v1/mode")["mode"]
     return Mode(mode) is Mode.MOCK
@@ -232,6 +232,7 @@ def cancel_jobs(job_ids: Sequence[str], unsent: bool, folder: Path | None, as_js
 
 
 jobs.add_command(retry_jobs)
+jobs.add_command(redo_jobs)
 
 
 @jobs.command("delete")
@@ -290,85 +291,6 @@ def _print_erasure(erasure: Mapping[str, Any]) -> None:
         click.echo(f"  in progress: {printable(erasure['waits_for'] or 'deletion at the provider is pending')}")
     else:
         click.echo(f"  finished at {format_time(erasure['finished_at'])}")
-
-
-_REDO_QUESTION: Final = "Upload these documents to LlamaParse?"
-_REDO_HEADINGS: Final = {
-    False: "Fallbacks, parsed locally because LlamaParse was down or the budget was used up",
-    True: "Parsed locally on purpose",
-    None: "Parsed locally by an earlier release, perhaps on purpose",
-}
-"""By the value of `meant_to_be_local`."""
-_REDO_TIMEOUT_S: Final = 300.0
-"""The server reads a thousand stored files or more before it responds, perhaps from a distant object store."""
-
-
-@jobs.command("redo")
-@click.option(
-    "--provenance",
-    required=True,
-    type=Choice(["mock"]),
-    help="The results to replace: those of local mode and fallbacks. local is another name for mock.",
-)
-@click.option("--only-fallbacks", is_flag=True, help="Leave out documents that were parsed locally on purpose.")
-@click.option("--dry-run", is_flag=True, help="Show the documents and the cost without submitting.")
-@click.option("--yes", is_flag=True, help="Skip the confirmation.")
-@json_option
-def redo_jobs(provenance: str, only_fallbacks: bool, dry_run: bool, yes: bool, as_json: bool) -> None:
-    """Upload local-mode and fallback documents to LlamaParse.
-
-    This includes documents that were parsed locally on purpose, unless you add --only-fallbacks. It leaves out routed
-    results, private keys, encoded text such as e-mail, and documents with the tag local-only. Shows the documents and
-    the price first. Once the new results are ready, the original jobs return them too.
-
-    Example: parsegate jobs redo --provenance local
-    """
-    request: dict[str, Any] = {"provenance": provenance}
-    if only_fallbacks:
-        request["only_fallbacks"] = True
-    with connect(timeout_s=_REDO_TIMEOUT_S) as client:
-        response = call(client, "POST", "/v1/redo", json=request | {"dry_run": True})
-        if not as_json:
-            _print_redo(response)
-        if not dry_run and response["documents"] and (yes or confirm(_REDO_QUESTION)):
-            response = call(client, "POST", "/v1/redo", json=request | {"dry_run": False})
-            if not as_json:
-                click.echo(f"Submitted {pluralize(len(response['jobs']), 'job')}.")
-    if as_json:
-        print_json(response)
-
-
-def _print_redo(response: Mapping[str, Any]) -> None:
-    if not response["documents"]:
-        click.echo("No fallback results to re-parse.")
-        return
-    _print_redo_files(response.get("files", []))
-    fits = (
-        "This fits today's budget." if response["fits"] else "This exceeds today's remaining budget, so some will wait."
-    )
-    more = " More results remain: run the command again afterwards." if response["more"] else ""
-    bound = "at most" if response["is_upper_bound"] else "about"
-    caveat = "" if response["is_upper_bound"] else "It can cost more, as when a document is longer than estimated. "
-    pages_bound = f"{bound} " if response["pages_guessed"] else ""
-    click.echo(
-        f"{pluralize(response['documents'], 'document')}, {pages_bound}"
-        f"{pluralize(response['pages'], 'page')}: {bound} "
-        f"{pluralize(response['credits'], 'credit')} "
-        f"({format_dollars(response['usd'])}). {caveat}{fits}{more} {rate_note(response)}"
-    )
-
-
-def _print_redo_files(files: Sequence[Mapping[str, Any]]) -> None:
-    from parsegate.cli.tables import printable
-
-    for meant_to_be_local, heading in _REDO_HEADINGS.items():
-        group = [file for file in files if file["meant_to_be_local"] is meant_to_be_local]
-        if group:
-            click.echo(f"{heading} ({len(group):,}):")
-        for file in group:
-            click.echo(printable(f"  {file['filename']} (document {file['document_id']}, tenant {file['tenant']})"))
-    if any(file["meant_to_be_local"] is not False for file in files):
-        click.echo("To upload nothing that was meant to be local, add --only-fallbacks.")
 
 
 def _print_job(job: Mapping[str, Any]) -> None:

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import click
 
 from domain.money.pricing import TIERS
+from domain.settings import read_settings
 from parsegate.cli.commands.parameters import Choice, confirm
 from parsegate.cli.connection import call, connect
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_ids
+from parsegate.cli.local_mode import upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate_client import Client, Conflict, InvalidRequest, NotFound, PermissionDenied
 
@@ -33,6 +35,7 @@ REFUSALS: Final = (Conflict, InvalidRequest, NotFound, PermissionDenied)
 @click.option("--since", metavar="TIME", help="With --state: only jobs submitted since an age (7d), a date or a time.")
 @click.option("--tenant", help="With --state: only this tenant's jobs. An admin token retries all tenants' jobs.")
 @click.option("--tier", type=Choice(list(TIERS)), help="Parse on this tier instead of the job's own.")
+@upload_local_option
 @click.option("--dry-run", is_flag=True, help="With --state: show the cost without retrying.")
 @click.option("--yes", is_flag=True, help="Skip the confirmation that --state asks for on a terminal.")
 @json_option
@@ -42,6 +45,7 @@ def retry_jobs(
     since: str | None,
     tenant: str | None,
     tier: str | None,
+    upload_local: bool,
     dry_run: bool,
     yes: bool,
     as_json: bool,
@@ -51,9 +55,8 @@ def retry_jobs(
     Each retry is a new job, and its id is printed. It keeps the paid pages, and pays for those that the document lacks.
     A job that cannot be retried is reported, the others continue, and the exit status is 1.
 
-    A result of an earlier local parser is parsed again. That can upload the document and be billed: if routing no
-    longer keeps a page, or if the result is from local mode and the server now uses LlamaParse. A job with the tag
-    local-only, or that had --mode local, stays local.
+    A document for which local mode was chosen stays local, unless you name its job and add --upload-local. A result
+    of an earlier local parser is parsed again. That is billed for a fallback, and if routing no longer keeps a page.
 
     Example: parsegate jobs retry --state failed --since 7d
     """
@@ -61,11 +64,14 @@ def retry_jobs(
         raise click.UsageError("Give either job ids or --state.")
     if job_ids and (since is not None or tenant is not None or dry_run):
         raise click.UsageError("--since, --tenant and --dry-run need --state.")
+    if upload_local and not job_ids:
+        raise click.UsageError("--upload-local needs job ids.")
+    body = _request_body(tier, upload_local=upload_local)
     with connect() as client:
         if job_ids:
             selected = resolve_job_ids(client, job_ids)
         else:
-            estimates = _find_unretried(client, states, since, tenant, tier)
+            estimates = _find_unretried(client, states, since, tenant, tier, is_local="keep_local" in body)
             click.echo(_describe_cost(client, list(estimates.values())), err=True)
             selected = list(estimates)
             if dry_run:
@@ -76,12 +82,21 @@ def retry_jobs(
                 return
             if selected and not yes and sys.stdin.isatty() and not confirm("Retry?"):
                 raise click.Abort
-        if not _retry_all(client, selected, tier, as_json):
+        if not _retry_all(client, selected, body, as_json):
             sys.exit(1)
 
 
+def _request_body(tier: str | None, *, upload_local: bool) -> dict[str, Any]:
+    body: dict[str, Any] = {} if tier is None else {"tier": tier}
+    if upload_local:
+        body["upload_local"] = True
+    elif read_settings().names_local_mode:
+        body["keep_local"] = True
+    return body
+
+
 def _find_unretried(
-    client: Client, states: Sequence[str], since: str | None, tenant: str | None, tier: str | None
+    client: Client, states: Sequence[str], since: str | None, tenant: str | None, tier: str | None, *, is_local: bool
 ) -> dict[str, float | None]:
     """Return the estimated credits by job id, oldest first. The list is complete before any retry can join it."""
     jobs = client.jobs(state=states, latest=True, since=since, tenant=tenant, limit=PAGE_SIZE)
@@ -89,7 +104,8 @@ def _find_unretried(
     for job in jobs:
         # The estimate of a job that runs in ranges is that of one range.
         is_known = not job.split and not job.remaining_pages and tier in (None, job.tier)
-        estimates.append((job.job_id, job.estimate_credits if is_known else None))
+        estimate = job.estimate_credits if is_known else None
+        estimates.append((job.job_id, 0.0 if is_local or job.is_kept_local else estimate))
     return dict(reversed(estimates))
 
 
@@ -107,14 +123,13 @@ def _describe_cost(client: Client, estimates: Sequence[float | None]) -> str:
     return " ".join([*sentences, "Budgets apply."])
 
 
-def _retry_all(client: Client, job_ids: Sequence[str], tier: str | None, as_json: bool) -> bool:
+def _retry_all(client: Client, job_ids: Sequence[str], body: Mapping[str, Any], as_json: bool) -> bool:
     """Retry every job that can be retried. Return False if any was refused."""
     created: list[dict[str, Any]] = []
-    body = None if tier is None else {"tier": tier}
     try:
         for job_id in job_ids:
             try:
-                created.append(call(client, "POST", f"/v1/documents/{job_id}/retry", json=body))
+                created.append(call(client, "POST", f"/v1/documents/{job_id}/retry", json=body or None))
             except REFUSALS as error:
                 click.echo(f"parsegate: {job_id}: {error}", err=True)
                 continue
@@ -123,4 +138,10 @@ def _retry_all(client: Client, job_ids: Sequence[str], tier: str | None, as_json
     finally:
         if as_json:
             print_json(created)
+    if kept := sum(job.get("is_kept_local", False) for job in created):
+        click.echo(
+            f"{pluralize(kept, 'job')} will be parsed locally, because local mode was chosen. To buy a document, run "
+            "'parsegate jobs retry JOB_ID --upload-local' once its job has ended.",
+            err=True,
+        )
     return len(created) == len(job_ids)

@@ -15,7 +15,6 @@ from typing import Any, Final
 import click
 
 from domain.errors import BadSetting, RequestRejected
-from domain.job.encoded_text import ENCODED_TEXT_WARNING
 from domain.money.amounts import format_usd, to_usd
 from domain.money.page_limits import plan_pages
 from domain.money.prices import Prices
@@ -29,7 +28,7 @@ from parsegate.cli.connection import has_server
 from parsegate.cli.output import print_location_warnings
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.inputs import OTHER_TYPE, PRIVATE_KEY, Finder, Input
-from parsegate.cli.parse.local_only import describe_deletion, find_tagged_jobs
+from parsegate.cli.parse.local_only import describe_deletion, find_known_inputs
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Plan, read_input
@@ -101,7 +100,7 @@ def compare(
         raise click.UsageError("Name the report with -o REPORT.html, or add --dry-run.")
     settings, console = read_settings(), Report(Path(), ())
     print_location_warnings(settings)
-    fields = {"tier": tier, "routing": "provider", "tags": ["compare"]}
+    fields = {"tier": tier, "routing": "provider", "tags": ["compare"], "documents_only": True}
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     is_complete = True
     try:
@@ -124,9 +123,9 @@ def compare(
                 if not dry_run and output is not None:
                     run.start_work()
                     is_complete = steps.compare(run, prices, output)
-    except KeyboardInterrupt:
-        advice = "" if dry_run else " Submitted pages stay queued. Run the same command to resume; none is paid twice."
-        console.note(f"Interrupted.{advice}")
+    except KeyboardInterrupt as outcome:
+        advice = "" if dry_run else "Run the same command to resume; no page is paid twice."
+        console.note(" ".join(filter(None, ["Interrupted.", str(outcome), advice])))
         raise click.exceptions.Exit(130) from None
     finally:
         signal.signal(signal.SIGTERM, previous)
@@ -196,27 +195,31 @@ class _Steps:
     def plan(self, server: Server, _: EarlierJobs) -> Plan:
         """Draw the sample from the files that may be uploaded, and plan a job for each of its pages."""
         _check_server(server, self.fields, dry_run=self.dry_run)
-        self.inputs = self._without_local_only(self.inputs, server)
+        self.inputs = self._without_local_files(self.inputs, server)
         self.read()
         if server.own is not None and not self.dry_run:
             server.own.begin_cleanup()
         self.jobs = PageJobs(self.survey.sample, server, self.manifest, self.fields)
         return self.jobs.plan(self.inputs)
 
-    def _without_local_only(self, inputs: Sequence[Input], server: Server) -> list[Input]:
-        """Leave out the files whose content has the tag on the server."""
+    def _without_local_files(self, inputs: Sequence[Input], server: Server) -> list[Input]:
+        """Leave out the files whose content has the tag on the server, or for which local mode was chosen."""
         contents = {}
         for item in inputs:
             with contextlib.suppress(FileFailed):  # `read` reports it.
                 contents[item] = read_input(item).content
-        job_ids = find_tagged_jobs(server, contents) or {}
-        local_only = [item for item, content in contents.items() if content in job_ids]
-        for item in local_only:
-            self.skipped[item.shown] = "It is local-only."
-            deletion = describe_deletion(job_ids[contents[item]], server)
-            self.console.note(f"skipped   {item.shown}: It is local-only. To lift that, {deletion}.")
-        if len(local_only) == len(inputs):
-            raise RequestRejected("Every document is local-only, so there is nothing to compare.")
+        known = find_known_inputs(server, contents)
+        local = [item for item, content in contents.items() if content in known.tagged or content in known.kept_local]
+        for item in local:
+            reason = "Local mode was chosen for it."
+            advice = "buy it with 'parsegate parse --upload-local'"
+            if job_ids := known.tagged.get(contents[item]):
+                reason = "It is local-only."
+                advice = f"{describe_deletion(job_ids, server)}, and {advice}"
+            self.skipped[item.shown] = reason
+            self.console.note(f"skipped   {item.shown}: {reason} To lift that, {advice}.")
+        if len(local) == len(inputs):
+            raise RequestRejected("Every document stays local, so there is nothing to compare.")
         return [item for item in inputs if item.shown not in self.skipped]
 
     def read(self) -> None:
@@ -226,8 +229,8 @@ class _Steps:
         for name, problem in sorted(problems.items()):
             self._skip(name, problem)
         self.skipped.update({name: f"It is a copy of {original}." for name, original in inventory.copies.items()})
-        self.skipped.update(dict.fromkeys(inventory.encoded_text, ENCODED_TEXT_WARNING))
-        if not self.survey.verdicts and not inventory.encoded_text:
+        self.skipped.update(inventory.parsed_locally)
+        if not self.survey.verdicts and not inventory.parsed_locally:
             raise RequestRejected("None of the files could be read, so there is nothing to compare.")
 
     def show_price(self, server: Server | None, continued: Sequence[JobPrice | None]) -> Prices:

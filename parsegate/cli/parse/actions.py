@@ -38,7 +38,7 @@ class Reason(Enum):
     OTHER_ROUTING = auto()
     """Its job has or may get local pages that this run does not want, or has not started and can now be routed."""
     OTHER_PARSER = auto()
-    """It is encoded text, which only one of this run and its failed job's retry would upload."""
+    """It is encoded text or no document, and only one of this run and its earlier job would upload it."""
     NEEDS_SPLIT = auto()
     """The budget has kept its job from starting, and this run adds ``--split``."""
     FAILED = auto()
@@ -65,6 +65,8 @@ class Reason(Enum):
     """The output folder has a paid result for it under another name."""
     WOULD_LOSE_PAID_RESULT = auto()
     """Its paid result lacks a format or pages, and only the local parser or the simulator could replace it."""
+    WOULD_LOSE_PAID_PAGES = auto()
+    """It has a paid result of the whole document, and this run selects only some pages."""
     RENEWAL_NOT_FREE = auto()
     """Its result is outdated, but renewing it may be billed, so that waits for ``--retry-failed``."""
     RENEWAL_COULD_UPLOAD = auto()

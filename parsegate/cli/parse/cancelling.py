@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-import shlex
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
@@ -13,13 +12,13 @@ from pathlib import Path
 import click
 
 from domain.errors import RequestRejected
-from domain.job.states import UNSENT, WAITING, JobState
+from domain.job.states import JobState
 from domain.job.transitions import WAS_UPLOADED
 from parsegate.cli.parse.manifest import STATE_FOLDER, Entry, Manifest, open_manifest
 from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import count, format_time
-from parsegate.cli.parse.server import UNFINISHED_STATES, Server
-from parsegate_client import Client, Conflict, NotFound, ParsegateError
+from parsegate.cli.parse.server import UNFINISHED_STATES
+from parsegate_client import Client, Conflict
 from parsegate_client import Job as ClientJob
 
 
@@ -110,36 +109,5 @@ def describe_withdrawal(client: Client, job: ClientJob) -> str | None:
 def cancel_if_unsent(client: Client, job_id: str) -> ClientJob:
     """Cancel a job unless it has started or ended, and return it. Raises the client's errors."""
     with contextlib.suppress(Conflict):
-        try:
-            return client.cancel_unsent(job_id)
-        except NotFound:
-            # An older server needs two steps, and could send a reserved job between them.
-            if JobState(client.job(job_id).state) in WAITING:
-                return client.cancel(job_id)
+        return client.cancel_unsent(job_id)
     return client.job(job_id)
-
-
-@contextlib.contextmanager
-def advising_on_interrupt(server: Server, manifest: Manifest, output: str | None) -> Iterator[None]:
-    """Give a `KeyboardInterrupt` a sentence that counts the output folder's unsent jobs and says how to cancel them."""
-    try:
-        yield
-    except KeyboardInterrupt:
-        if server.own is not None:
-            server.own.running.stop_work()
-        advice = ""
-        with contextlib.suppress(ParsegateError):
-            advice = _describe_waiting(server, manifest, output)
-        raise KeyboardInterrupt(advice) from None
-
-
-def _describe_waiting(server: Server, manifest: Manifest, output: str | None) -> str:
-    jobs = () if server.is_scratch else entries_by_job(manifest, unfinished_jobs(server.client))
-    unsent = [job.job_id for job in jobs if job.state in UNSENT]
-    waiting = f" {count(len(unsent), 'job')} waiting to be sent, {len(jobs) - len(unsent):,} already started."
-    if not unsent:
-        return waiting
-    arguments = ["--unsent", *unsent] if output is None else ["--folder", output]
-    if server.is_trial:
-        arguments.append("--simulator")
-    return f"{waiting} To cancel the waiting ones, run: parsegate jobs cancel {shlex.join(arguments)}"

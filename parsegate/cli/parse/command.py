@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -14,18 +15,19 @@ from domain.errors import RequestRejected
 from domain.job.local_only import has_local_only_tag
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice
+from parsegate.cli.local_mode import upload_local_option
 from parsegate.cli.output import print_location_warnings
 from parsegate.cli.parse.actions import Action
-from parsegate.cli.parse.cancelling import advising_on_interrupt
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
-from parsegate.cli.parse.inputs import Finder, Input
+from parsegate.cli.parse.inputs import Finder, Input, is_pattern
 from parsegate.cli.parse.jobs import Jobs
+from parsegate.cli.parse.local_choices import LocalChoices
 from parsegate.cli.parse.local_only import LocalOnly
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.names import FORMATS
 from parsegate.cli.parse.outputs import Writer
 from parsegate.cli.parse.paid_results import discard_replaced, set_aside
-from parsegate.cli.parse.plan import Plan, Planner, Version, read_inputs
+from parsegate.cli.parse.plan import LocalInputs, Plan, Planner, Version, read_inputs
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.printing import check_single, output_folder, print_result
 from parsegate.cli.parse.quote import check_fields, is_routed, quote_lines
@@ -65,6 +67,7 @@ NO_INPUTS: Final = "Found no documents to parse. Hidden files and earlier result
     type=Choice(list(MODES)),
     help="The parser for this run. local is free and needs no key. Default: the mode of the server or your settings.",
 )
+@upload_local_option
 @click.option("--simulator", is_flag=True, help="Use the bundled simulator instead of LlamaParse, at no cost.")
 @click.option("--retry-failed", is_flag=True, help="Also retry documents that failed permanently. May be billed.")
 @click.option("--dry-run", is_flag=True, help="Show the quote without submitting.")
@@ -76,6 +79,7 @@ def parse(
     exclude: Sequence[str],
     stdin_name: str | None,
     mode: str | None,
+    upload_local: bool,
     simulator: bool,
     retry_failed: bool,
     dry_run: bool,
@@ -86,7 +90,8 @@ def parse(
     command again to resume, or to parse only what has changed. If no server is configured or running, one runs until
     the command ends. The exit status is 1 if a document failed or is waiting for budget or credits.
 
-    With --tag local-only, the files are parsed locally from then on, also by later runs into the same folder.
+    A choice of local mode is remembered: later runs upload those files only with --upload-local or --mode real. With
+    --tag local-only, no run uploads them. Ctrl-C cancels the jobs that are not sent yet.
 
     Without -o, one document's result goes to standard output and everything else to standard error. The exit status
     is then also 1 if the result lacks pages.
@@ -102,6 +107,8 @@ def parse(
         check_single(len(set(paths)), "inputs")
         check_single(len(formats), "formats")
     run_mode = None if mode is None else MODES[mode]
+    if not (run_mode is Mode.REAL and _names_one_input(paths)):
+        fields = {**fields, "documents_only": True}
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         with output_folder(output) as folder, open_manifest(folder, report.note) as manifest:
@@ -122,26 +129,37 @@ def parse(
             local_only.add_left_out(keys_to_tag)
             steps = _Steps(inputs, versions, local_only, manifest, report, fields, formats, retry_failed, dry_run)
             with plan_run(
-                steps.plan, settings, manifest, report, finder.excluded, run_mode, simulator=simulator, dry_run=dry_run
+                steps.plan,
+                settings,
+                manifest,
+                report,
+                finder.excluded,
+                run_mode,
+                simulator=simulator,
+                dry_run=dry_run,
+                upload_local=upload_local,
             ) as run:
                 if not inputs:  # The jobs of the files that are left out or gone had to be tagged or withdrawn first.
                     raise RequestRejected(NO_INPUTS)
                 steps.show_price(run)
                 if not dry_run:
                     run.start_work()
-                    with advising_on_interrupt(run.server, manifest, output):
-                        steps.carry_out(run)
-                steps.finish(run.server)
-    except KeyboardInterrupt as advice:
-        report.note(
-            "Interrupted. Submitted jobs stay queued. Run the same command to resume; nothing is submitted twice."
-            + str(advice)
-        )
+                    steps.carry_out(run)
+                steps.finish(run)
+    except KeyboardInterrupt as outcome:
+        sentences = ["Interrupted.", str(outcome), "Run the same command to resume; nothing is paid twice."]
+        report.note(" ".join(filter(None, sentences)))
         raise click.exceptions.Exit(130) from None
     finally:
         signal.signal(signal.SIGTERM, previous)
     if not report.is_success:
         raise click.exceptions.Exit(1)
+
+
+def _names_one_input(paths: Sequence[str]) -> bool:
+    """Whether the arguments are one file, URL or standard input, and not a folder or a pattern that finds one."""
+    [path, *others] = set(paths)
+    return not others and not os.path.isdir(path) and ("://" in path or not is_pattern(path))
 
 
 @dataclass
@@ -160,12 +178,11 @@ class _Steps:
     sample: Mapping[str, Any] = field(default_factory=dict)
 
     def plan(self, server: Server, earlier: EarlierJobs) -> Plan:
-        """Protect the local-only inputs, and decide for every input."""
-        if server.run_mode is not None:
-            self.fields = {**self.fields, "mode": server.run_mode.value}
+        """Find the inputs that stay local, and decide for every input."""
+        self.fields = {**self.fields, **server.mode.fields}
         self.local_only.protect_earlier_jobs(server)
         self.sample = check_fields(server.client, self.fields)
-        self.local_only.ask_server(server)
+        local = self._find_local_inputs(server)
         # This comes after the search for tags, so that an expired document still keeps its file local.
         if server.own is not None and self.inputs and not self.dry_run:
             server.own.begin_cleanup()
@@ -174,7 +191,7 @@ class _Steps:
         jobs = self._jobs(server)
         planner = Planner(self.manifest, jobs.writer, self.fields, server, self.report, is_routed=jobs.is_routed)
         with self.report.progress("Pricing"):
-            decisions = {task: jobs.preview(task) for task in planner.tasks(self.versions, self.local_only.inputs)}
+            decisions = {task: jobs.preview(task) for task in planner.tasks(self.versions, local)}
             earlier.resume(decisions, jobs)
         submitted = (task for task, decision in decisions.items() if decision.action is Action.SUBMIT)
         first_requests = (task for task in submitted if not decisions[task].repeats_request)
@@ -216,12 +233,32 @@ class _Steps:
         rate = read_rate(self.sample)
         self.report.summary(rate.usd_per_credit, is_server_temporary=run.server.is_temporary, cost=cost)
 
-    def finish(self, server: Server) -> None:
+    def finish(self, run: PlannedRun) -> None:
         """Say which inputs stayed local, and print the result if there is no output folder."""
+        server = run.server
+        planned = sum(task.is_kept_local and not task.is_non_document for task in run.plan.decisions)
+        self.report.note_kept_local(is_local_run=server.mode.is_local, planned=planned if self.dry_run else 0)
         if not self.dry_run or not self.local_only.has_tag:
             self.local_only.summarize(server)
         if self.report.is_printed:
             print_result(self.inputs[0], self.formats[0], self.manifest, server.client, self.report)
+
+    def _find_local_inputs(self, server: Server) -> LocalInputs:
+        on_server = self.local_only.ask_server(server)
+        tagged = self.local_only.inputs
+        untagged = {item: version for item, version in self.versions.items() if item not in tagged}
+        choices = LocalChoices(self.manifest, server, untagged, on_server)
+        chosen = choices.find()
+        if not self.dry_run:
+            choices.remember(chosen, self.fields.get("user_id"))
+        if server.mode.uploads_local:
+            return LocalInputs(tagged)
+        kept = {item for item in chosen if not choices.has_paid_result(item)}
+        for item in kept:
+            self.report.chosen_local(item.shown)
+        if server.mode.is_local_by_choice:
+            return LocalInputs(tagged)
+        return LocalInputs(tagged, kept, {item for item in kept if untagged[item].content not in on_server})
 
     def _jobs(self, server: Server) -> Jobs:
         writer = Writer(self.manifest, server.client, self.formats, with_files=not self.report.is_printed)

@@ -25,7 +25,7 @@ PERMANENT_REASONS: Final = frozenset(
     {
         *("UNSUPPORTED_FILE_TYPE", "PDF_IS_PROTECTED", "PDF_IS_BROKEN", "NO_DATA_FOUND_IN_FILE"),
         *("DOCUMENT_TOO_LARGE", "TOO_MANY_PAGES", "document_refused", "call_refused", "order_refused"),
-        *("not_priced", "no_such_pages", "file_empty", "UNKNOWN"),
+        *("not_priced", "no_such_pages", "file_empty", "lfs_pointer", "UNKNOWN"),
     }
 )
 """Failures that the same content and options would probably meet again, and may be billed for."""
@@ -36,6 +36,8 @@ def decide(entry: Entry, run: Run, facts: Facts) -> Decision:
 
     A paid result in the output folder comes first: it is not bought again, and no free result takes its place.
     """
+    if facts.would_lose_pages:
+        return Decision(Action.REFUSE, Reason.WOULD_LOSE_PAID_PAGES)
     facts = _without_needless_job(entry, run, facts)
     decision = _decide_by_jobs(entry, run, facts)
     decision = without_upload(decision, entry, run, facts, can_submit=True)
@@ -68,6 +70,10 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
         return Decision(Action.SUBMIT, Reason.BETTER_LOCAL_RESULT)
     if facts.jobs and _has_other_routing(facts.result or facts.jobs[0], run):
         return Decision(Action.SUBMIT, Reason.OTHER_ROUTING, facts.jobs[0])
+    if run.sends_non_documents and facts.jobs and facts.jobs[0].is_non_document:
+        return Decision(Action.SUBMIT, Reason.OTHER_PARSER)
+    if run.is_kept_local and _was_bought_since(entry, facts.result):
+        return Decision(Action.COLLECT, Reason.HAS_JOB, facts.result)
 
     has_better_parser = entry.origin < run.origin
     if entry.state == JobState.COMPLETED and not has_better_parser:
@@ -99,7 +105,8 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
 def decide_for_earlier_job(job: Job, entry: Entry, run: Run, facts: Facts) -> Decision:
     """Choose what to do when a submission's idempotency key brings back a job that the record does not have."""
     facts = _without_needless_job(entry, run, facts)
-    if facts.jobs and not job.is_completed:
+    is_replaced = not job.is_completed or _is_local_in_paid_run(job, run)
+    if facts.jobs and is_replaced:
         job = facts.jobs[0]  # The key brings back the first job, which may have been retried since.
     decision = _decide_by_earlier_job(job, entry, run, facts)
     return without_upload(decision, entry, run, facts, can_submit=run.can_resubmit_for_free)
@@ -130,7 +137,8 @@ def needs_another_key(job: Job, run: Run) -> bool:
 
     A retry would keep that job's routing, and its mode, which need not be the free one of this run.
     """
-    if job.is_routed and _has_other_routing(job, run) and not run.has_document_id:
+    has_other_parser = _is_local_in_paid_run(job, run) or (job.is_routed and _has_other_routing(job, run))
+    if has_other_parser and not run.has_document_id:
         return True
     return (run.can_resubmit_for_free and job.is_outdated) or _can_verify(job.warnings, run)
 
@@ -138,6 +146,18 @@ def needs_another_key(job: Job, run: Run) -> bool:
 def is_redo(job: Job, entry: Entry) -> bool:
     """Whether ``jobs redo`` created this job, to replace the entry's fallback result."""
     return entry.origin == Origin.LOCAL_PARSER and job.job_id != entry.job_id and job.mode == Mode.REAL
+
+
+def _was_bought_since(entry: Entry, result: Job | None) -> bool:
+    """Whether a retry or a redo has replaced the entry's local result with a paid one."""
+    if result is None or result.job_id == entry.job_id or entry.origin != Origin.LOCAL_PARSER:
+        return False
+    return result.paid_pages > 0 and not result.has_fallback_pages
+
+
+def _is_local_in_paid_run(job: Job, run: Run) -> bool:
+    """Whether a switch of mode made a job local, although this run wants the provider for its input."""
+    return job.is_kept_local and run.origin != Origin.LOCAL_PARSER
 
 
 def _try_again(failed: Job, run: Run, facts: Facts) -> Decision:

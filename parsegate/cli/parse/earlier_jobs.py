@@ -45,6 +45,7 @@ class EarlierJobs:
     Attributes:
         continued: the run waits for them, and its price and its cost include them.
         left_out: a running server's other jobs that may be billed.
+        resubmitted: those of `continued` that the plan brings back by submitting the same request.
         background: the free jobs that the run does not need, and so does not wait for.
     """
 
@@ -61,7 +62,7 @@ class EarlierJobs:
         needs_all = server.is_temporary or excluded or manifest.may_have_unfinished_jobs()
         self._jobs = cancelling.unfinished_jobs(server.client, None if needs_all else SAMPLE_JOBS)
         self._entries = cancelling.entries_by_job(manifest, self._jobs)
-        self._resubmitted: set[Job] = set()
+        self.resubmitted: set[Job] = set()
         if not dry_run:
             self._forget_finished_requests(manifest)
 
@@ -79,8 +80,8 @@ class EarlierJobs:
 
     def apply_plan(self, plan: Plan) -> None:
         """Keep the jobs that the plan collects, withdraw those that the run must not send, and note which go on."""
-        self._resubmitted = self._find_resubmitted(plan)
-        planned = self._resubmitted | self._find_collected(plan)
+        self.resubmitted = self._find_resubmitted(plan)
+        planned = self.resubmitted | self._find_collected(plan)
         withdrawals = []
         unplanned = []
         for job in self._jobs:
@@ -140,7 +141,7 @@ class EarlierJobs:
 
     def _is_in_quote(self, job: Job) -> bool:
         """Whether the quote of one of the run's files covers the job. It does not cover a retry on another tier."""
-        if job not in self._resubmitted:
+        if job not in self.resubmitted:
             return False
         if job.redoes is None:
             return True
@@ -203,8 +204,8 @@ class EarlierJobs:
         return Withdrawal.of(client, job)
 
     def _is_free(self, job: Job) -> bool:
-        mode = job.mode or self._server.mode
-        is_local = job.is_local_only or mode is Mode.MOCK
+        mode = job.mode or self._server.active_mode
+        is_local = job.is_local_only or job.is_non_document or mode is Mode.MOCK
         if job.state in UNSENT:
             return is_local
         if self._server.own is not None:

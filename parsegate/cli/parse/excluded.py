@@ -41,7 +41,7 @@ class Excluded:
         for job in jobs:
             if job.raw_sha256 in by_content:
                 found[job] = by_content[job.raw_sha256]
-            elif job.raw_sha256 is None and job.filename in by_name:  # An older server gives only the name.
+            elif job.raw_sha256 is None and job.filename in by_name:  # Its source is not fetched yet.
                 found[job] = by_name[job.filename]
         return found
 

@@ -30,12 +30,15 @@ class Run:
     """The server's local parser is known to verify pages."""
     is_local_only: bool
     """The input must not be uploaded. `origin` is then the local parser, so no rule asks for the provider."""
+    is_kept_local: bool = False
+    """The run uses the provider, but local mode was chosen for the input earlier. `origin` is the local parser too."""
+    is_non_document: bool = False
+    """The input is no document, and this run does not send it. `origin` is the local parser too."""
+    sends_non_documents: bool = False
     local_version: int = FIRST_LOCAL_VERSION
     """See `Server`."""
     server_mode: Mode
-    """The mode to expect for a job that has none of its own, and for its retry, even after this run has stopped."""
-    enforces_local_only: bool
-    """See `Server`."""
+    """The mode of a job that has none of its own."""
 
     @property
     def can_resubmit_for_free(self) -> bool:
@@ -54,12 +57,14 @@ class Facts:
     """It has every such file of a paid result that serves this input, under another name or set aside."""
     has_paid_files: bool = False
     """This input's own files are a paid result of its current content, whatever the options."""
+    would_lose_pages: bool = False
+    """They are a result of the whole document, and this run selects only some of its pages."""
     is_on_other_server: bool = False
     """The entry's job went to another server, which may still exist."""
     is_renewal_free: bool = False
     """Routing still keeps every page that it kept for the outdated result."""
     has_encoded_text: bool = False
-    """The input is encoded text, and the server knows such files. This is only looked up for a job without a result."""
+    """The input is encoded text. This is only looked up for a job without a result."""
     has_truncated_source: bool = False
     """The input is encoded text, and one of the jobs has a truncated result of its raw source."""
     is_edited: bool = False
@@ -80,8 +85,20 @@ def is_unprotected(job: Job, run: Run) -> bool:
     return run.is_local_only and not job.is_local_only
 
 
+def is_for_provider(job: Job, entry: Entry, run: Run) -> bool:
+    """Whether the job was meant for the provider, although this run parses its input locally."""
+    if run.origin != Origin.LOCAL_PARSER or _is_protected(job, run):
+        return False
+    return entry.origin > Origin.LOCAL_PARSER or job.mode is not None
+
+
 def is_needlessly_paid(job: Job, entry: Entry, run: Run) -> bool:
-    """Whether the job or its retry would go to the provider, although this run parses locally."""
-    is_for_provider = entry.origin > Origin.LOCAL_PARSER or (job.mode or run.server_mode) != Mode.MOCK
-    is_protected = job.is_local_only and run.enforces_local_only
-    return is_for_provider and not is_protected and run.origin == Origin.LOCAL_PARSER
+    """Whether an unsent job would go to the provider, now or after a switch, although this run parses locally."""
+    if run.origin != Origin.LOCAL_PARSER or run.is_kept_local or _is_protected(job, run):
+        return False
+    cannot_be_replaced = run.has_document_id and run.server_mode is Mode.MOCK
+    return is_for_provider(job, entry, run) or not cannot_be_replaced
+
+
+def _is_protected(job: Job, run: Run) -> bool:
+    return job.stays_local or (run.is_non_document and job.documents_only)

@@ -20,7 +20,9 @@ from llamaparse.file_names import upload_name
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
 
-LABEL_FIELDS: Final = frozenset({"tags", "metadata", "priority", "document_id", "user_id", "mode"})
+LABEL_FIELDS: Final = frozenset(
+    {"tags", "metadata", "priority", "document_id", "user_id", "mode", "keep_local", "documents_only"}
+)
 """Request fields whose change parses nothing again. They do not affect the result, or `Origin` accounts for them."""
 _VARIED_FIELDS: Final = frozenset({"options", "routing", "split"})
 _ROUTINGS: Final = (None, Routing.PROVIDER, Routing.AUTO)

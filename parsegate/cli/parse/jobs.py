@@ -23,13 +23,14 @@ from parsegate.cli.parse.decision import decide, decide_for_earlier_job, is_redo
 from parsegate.cli.parse.facts import Facts, Run
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import FileFailed, Writer
-from parsegate.cli.parse.paid_results import has_paid_files
+from parsegate.cli.parse.paid_results import find_paid_results, would_lose_pages
 from parsegate.cli.parse.plan import Task, file_signature
 from parsegate.cli.parse.quote import is_renewal_free
 from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.renewal import OUTDATED_WARNING, RENEWAL_WARNINGS, note_version
 from parsegate.cli.parse.server import Server, trial_name
 from parsegate_client import APIError, Conflict
+from parsegate_client import Job as ClientJob
 
 MAX_USED_KEYS: Final = 20
 """How many of an input's idempotency keys one run tries. Each try uploads the file to the server."""
@@ -37,8 +38,13 @@ PAID_RESULT_STAYS: Final = (
     "Its paid result has other options, pages or formats than this run asks for. It stays, because this run would "
     "only replace it with a local or simulated one. Parse it with LlamaParse, or use another output folder."
 )
+_ONLY_IF_LOCAL: Final[dict[str, Any]] = {"only_if_local": True}
 _REFUSALS: Final = {
     Reason.WOULD_LOSE_PAID_RESULT: PAID_RESULT_STAYS,
+    Reason.WOULD_LOSE_PAID_PAGES: (
+        "It has a paid result of the whole document, which a result of only some pages would replace. "
+        "To get those pages, use another output folder."
+    ),
     Reason.OTHER_ROUTING: "Its document was parsed with routing, which is now off. Use another --document-id.",
     Reason.RETRY_NOT_FREE: (
         "Its document has no result, and going on with its last job could upload it. "
@@ -83,8 +89,8 @@ class Jobs:
             verifies_pages=server.verifies_pages,
             local_version=server.local_version,
             is_local_only=False,
-            server_mode=server.lasting_mode,
-            enforces_local_only=server.enforces_local_only,
+            sends_non_documents="documents_only" not in fields,
+            server_mode=server.active_mode,
         )
 
     def preview(self, task: Task) -> Decision:
@@ -114,32 +120,26 @@ class Jobs:
         """Find or create the task's job, and write its result if it has completed."""
         entry = task.entry
         facts = self._facts(task)
-        decision = decide(entry, self._run_for(task), facts)
-        if task.is_local_only and decision.action in {Action.SUBMIT, Action.RETRY} and self._would_ignore_tag:
-            raise FileFailed(
-                "It is local-only, but this server is too old to enforce that. Upgrade it, or add --mode local."
-            )
+        run = self._run_for(task)
+        decision = decide(entry, run, facts)
         if facts.jobs and is_redo(facts.jobs[0], entry):
-            entry.origin = self._server.origin
+            entry.origin = run.origin
         return self._carry_out(task, decision)
 
     def check(self, task: Task) -> Job:
         """Fetch the task's job, and write its result if it has completed."""
         return self._record(task, self._server.job(task.job_id))
 
-    @property
-    def _would_ignore_tag(self) -> bool:
-        return not self._server.enforces_local_only and self._server.origin != Origin.LOCAL_PARSER
-
     def _run_for(self, task: Task) -> Run:
-        run = self._run
-        can_replace_job = not run.has_document_id or task.entry.has_failed
-        if self._fields.get("mode") == Mode.MOCK and can_replace_job:
-            # The next start may have a key that this command cannot see. A new job would stay local even then.
-            run = replace(run, server_mode=Mode.REAL)
-        if task.is_local_only:
-            run = replace(run, origin=Origin.LOCAL_PARSER, is_local_only=True)
-        return run
+        if not task.stays_local:
+            return self._run
+        return replace(
+            self._run,
+            origin=Origin.LOCAL_PARSER,
+            is_local_only=task.is_local_only,
+            is_kept_local=task.is_kept_local and not task.is_non_document,
+            is_non_document=task.is_non_document,
+        )
 
     def _find_copy(self, task: Task) -> Entry | None:
         origin = self._run_for(task).origin
@@ -151,18 +151,24 @@ class Jobs:
                 return other
         return None
 
-    def _has_paid_files(self, task: Task) -> bool:
-        return has_paid_files(self._manifest, task.entry.name, task.fingerprints.content)
+    def _paid_results(self, task: Task) -> list[Entry]:
+        return find_paid_results(self._manifest, task.entry.name, task.fingerprints.content)
 
     def _facts(self, task: Task) -> Facts:
         entry = task.entry
-        facts = Facts(has_copy=self._find_copy(task) is not None, has_paid_files=self._has_paid_files(task))
+        paid = self._paid_results(task)
+        replaced = (result for result in paid if result.job_id != entry.job_id)
+        facts = Facts(
+            has_copy=self._find_copy(task) is not None,
+            has_paid_files=bool(paid),
+            would_lose_pages=any(would_lose_pages(result, task.fingerprints.page_ranges) for result in replaced),
+        )
         if entry.job_id is None:
             return facts
         jobs = self._server.jobs_of(entry.document_id)
         has_local_pages = entry.origin == Origin.LOCAL_PARSER or any(job.local_version for job in jobs)
         may_be_renewed = has_local_pages and entry.may_be_outdated(self._server.local_version)
-        may_be_retried = any(not job.is_completed and job.is_encoded_text is not None for job in jobs)
+        may_be_retried = any(not job.is_completed for job in jobs)
         is_truncated = any(job.is_completed and job.truncated for job in jobs)
         return replace(
             facts,
@@ -219,14 +225,26 @@ class Jobs:
         keeps_result = decision.result is not None
         self.writer.check(task.entry)
         self._manifest.add_request(decision.job.job_id, task.entry)
+        flags = self._retry_flags(task, decision.job)
         try:
-            retry = self._server.client.retry(decision.job.job_id, request_id=new_command_id())
+            retry = self._server.client.retry(decision.job.job_id, request_id=new_command_id(), **flags)
         except Conflict as error:
             if keeps_result:
                 raise Unchanged(str(error)) from None
             raise
         task.is_new = True
         return self._collect(task, retry.job_id, keeps_result=keeps_result)
+
+    def _retry_flags(self, task: Task, job: Job) -> dict[str, Any]:
+        """What a retry says about local mode, so that the server does what the quote said."""
+        run = self._run_for(task)
+        if run.origin != Origin.LOCAL_PARSER:
+            is_chosen = self._manifest.local_choices.covers(task.entry.source, task.entry.label, task.entry.content)
+            return {"upload_local": True} if is_chosen and self._server.mode.uploads_local else {}
+        is_routed_renewal = task.entry.origin != Origin.LOCAL_PARSER and not job.stays_local
+        if is_routed_renewal:
+            return {}
+        return {"keep_local": True} if task.stays_local or self._server.mode.is_local_by_choice else _ONLY_IF_LOCAL
 
     def _collect(self, task: Task, job_id: str, *, keeps_result: bool) -> Job:
         """Make a job the one that the task waits for. With `keeps_result`, the entry keeps its result meanwhile."""
@@ -246,6 +264,7 @@ class Jobs:
         if source.job_id != task.entry.job_id:
             task.entry = task.entry.with_job_of(source)
         self.writer.copy(source, task.entry)
+        self._end_choice(task.entry)
         if self._is_known_outdated(source):
             task.renewal_warning = OUTDATED_WARNING
 
@@ -253,7 +272,7 @@ class Jobs:
         if not entry.may_be_outdated(self._server.local_version):
             return False
         job = self._server.find_job(str(entry.job_id))
-        return job is not None and bool(job.is_outdated)
+        return job is not None and job.is_outdated
 
     def _record(self, task: Task, job: Job) -> Job:
         """Save the job's state in the entry, and write its result if it has completed."""
@@ -275,10 +294,13 @@ class Jobs:
         entry.state = job.state
         entry.reason = job.reason
         entry.is_local_only = job.is_local_only
-        if job.has_ended and job.has_fallback_pages:
+        has_local_result = job.has_ended and job.has_fallback_pages
+        if has_local_result or (job.is_kept_local and not job.paid_pages):
             entry.origin = Origin.LOCAL_PARSER
-        elif entry.origin == Origin.LOCAL_PARSER and job.mode == Mode.REAL and job.paid_pages:
-            entry.origin = self._server.provider_origin  # A local run has found the result of a redo.
+        elif entry.origin == Origin.LOCAL_PARSER and job.paid_pages:
+            entry.origin = self._server.provider_origin  # A redo or a retry has bought it.
+        if job.is_kept_local:
+            self._manifest.local_choices.add(entry.source, entry.label, entry.content)
         self._manifest.save(entry)
         if job.has_ended:
             self._manifest.remove_request(job.request_id)
@@ -294,11 +316,16 @@ class Jobs:
         if task.fingerprints.is_same_work(entry):
             entry.result_fingerprint = task.fingerprints.of_result(entry, job)
             entry.selection = task.fingerprints.selection
-        if entry.origin <= Origin.SIMULATOR and self._has_paid_files(task):
+        if entry.origin <= Origin.SIMULATOR and self._paid_results(task):
             raise FileFailed(PAID_RESULT_STAYS)  # The job was for the provider, but the server fell back.
         if not self.writer.is_complete(entry):
             task.ocr_pages = self._count_ocr_pages(job)
         self.writer.write(entry, may_have_files=job.provenance not in FROM_LOCAL_PARSER)
+        self._end_choice(entry)
+
+    def _end_choice(self, written: Entry) -> None:
+        if written.is_paid:
+            self._manifest.local_choices.forget(written.source, written.label, written.content)
 
     def _count_ocr_pages(self, job: Job) -> int:
         """Only the pages of PDFs and images are counted exactly, and routing never uses OCR."""
@@ -345,7 +372,7 @@ class Jobs:
     def _is_for_raw_source(self, task: Task, job: Job) -> bool:
         """Whether a key brought back a job that an earlier release priced for the source of encoded text."""
         is_earlier = job.correlation_id != task.correlation_id and job.estimate_credits is not None
-        return is_earlier and job.is_encoded_text is False and self.passes_over_paid_jobs(task)
+        return is_earlier and not job.is_encoded_text and self.passes_over_paid_jobs(task)
 
     def passes_over_paid_jobs(self, task: Task) -> bool:
         """Whether the input is encoded text that is quoted as free, so no earlier job for its source may go on."""
@@ -354,10 +381,9 @@ class Jobs:
     def _send(self, task: Task) -> Job:
         item = task.input
         fields = {**self._fields, "correlation_id": task.correlation_id, "idempotency_key": self.key(task)}
-        if task.is_local_only:
-            fields["tags"] = with_local_only_tag(fields.get("tags", ()))
+        fields |= self._local_fields(task)
         if item.is_url:
-            return Job.from_json(self._server.client.submit(item.location, **fields).raw)
+            return self._with_details(self._server.client.submit(item.location, **fields))
         try:
             with open(item.location, "rb") as file:
                 _check_is_unchanged(task)
@@ -365,7 +391,25 @@ class Jobs:
             _check_is_unchanged(task)
         except OSError as error:
             raise FileFailed(f"Cannot read it: {error.strerror}.") from None
-        return Job.from_json(submitted.raw)
+        return self._with_details(submitted)
+
+    def _local_fields(self, task: Task) -> dict[str, Any]:
+        """What a submission adds to the run's fields, so that the server does what the quote said."""
+        mode = self._server.mode
+        if task.is_local_only:
+            return {"tags": with_local_only_tag(self._fields.get("tags", ()))}
+        if task.is_kept_local:
+            return {"keep_local": True}
+        if mode.is_local and not mode.is_local_by_choice:
+            return _ONLY_IF_LOCAL
+        if mode.has_upload_flag and self._run.has_document_id and not task.is_non_document:
+            return {"upload_local": True}  # No other key would give the document another job.
+        return {}
+
+    def _with_details(self, submitted: ClientJob) -> Job:
+        """The client returns only a job's ids and state if the server stopped right after the submission."""
+        is_described = "filename" in submitted.raw
+        return Job.from_json(submitted.raw) if is_described else self._server.job(submitted.job_id)
 
     def key(self, task: Task) -> str:
         """Return the idempotency key for the task's submission."""

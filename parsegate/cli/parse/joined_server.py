@@ -1,6 +1,6 @@
 """Compares a command's settings with those of the server that it finds running on its data folder.
 
-That server keeps its own settings, so the command could upload or spend more than it would alone.
+That server keeps its own settings, so the command could spend more than it would alone.
 """
 
 from __future__ import annotations
@@ -9,33 +9,15 @@ from collections.abc import Mapping
 from decimal import Decimal
 from typing import Any, Final
 
-from domain.errors import ParsegateError
 from domain.money.amounts import format_usd
 from domain.money.budgets import CHANGED_BY_SETTING, GLOBAL_DAY
-from domain.settings import Mode, Routing, Settings
+from domain.settings import Routing, Settings
 from parsegate_client import Client
 
-STAYS_LOCAL: Final = (
-    "PARSEGATE_MODE or SERVICE_MODE names local mode, so this run is local, although the running server is not."
-)
 LACKS_ROUTING: Final = (
     "The running server was started without PARSEGATE_ROUTING=auto, so this run pays for easy pages too. "
     "To parse those locally, add --routing auto."
 )
-
-
-def would_be_local_alone(settings: Settings) -> bool:
-    """Whether the settings name local mode, and no ``mode set`` would override them if the command ran alone."""
-    if settings.mode is not Mode.MOCK:
-        return False
-    from models.admin.runtime_settings import mode_after_start
-    from parsegate.runtime.database import existing_database
-
-    try:
-        with existing_database(settings):
-            return mode_after_start(settings) is Mode.MOCK
-    except ParsegateError:
-        return True  # The server has another database or version. Nothing is known to override the settings.
 
 
 def describe_higher_budget(client: Client, settings: Settings) -> str | None:

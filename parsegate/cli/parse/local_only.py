@@ -13,10 +13,12 @@ from typing import Any, Final
 
 from domain.job.local_only import has_local_only_tag
 from domain.job.states import WAITING
+from parsegate.cli.local_mode import KnownFiles, find_known_files
 from parsegate.cli.parse.inputs import URL_SOURCE, Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Version, read_input
+from parsegate.cli.parse.remembered_files import RememberedFiles
 from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.server import UNFINISHED_STATES, Server
 from parsegate_client import APIError
@@ -55,13 +57,13 @@ class LocalOnly:
 
     def read_record(self, inputs: Sequence[Input]) -> None:
         """Add the inputs that this run's tag or the output folder's record protects."""
-        elsewhere = self._contents_outside_run()
+        elsewhere = contents_outside_run(self._manifest.local_only, self._versions)
         known = [
             item
             for item in inputs
             if self.has_tag
             or self._content(item) in elsewhere
-            or self._manifest.is_local_only(item.source, item.label, self._content(item))
+            or self._manifest.local_only.covers(item.source, item.label, self._content(item))
         ]
         self._add(known)
         if self.has_tag and not self._dry_run:
@@ -72,29 +74,28 @@ class LocalOnly:
         for item in files:
             with contextlib.suppress(FileFailed):
                 self._left_out[item] = read_input(item).content
-                self._manifest.add_local_only(item.source, item.label, self._left_out[item])
+                self._manifest.local_only.add(item.source, item.label, self._left_out[item])
         self._record_earlier_versions(files)
 
     def _record_earlier_versions(self, inputs: Sequence[Input]) -> None:
         for item, entry in self._recorded(inputs).items():
-            self._manifest.add_local_only(item.source, item.label, entry.content)
+            self._manifest.local_only.add(item.source, item.label, entry.content)
 
-    def ask_server(self, server: Server) -> None:
-        """Add the inputs whose content, or whose earlier version, has the tag on the server."""
+    def ask_server(self, server: Server) -> set[str]:
+        """Add the inputs whose content, or whose earlier version, has the tag on the server.
+
+        Returns those of these contents for which local mode was chosen, because the same request finds them.
+        """
         checked = {entry.content for entry in self._unprotected_entries()}  # by `protect_earlier_jobs`
         others = [item for item in self._contents if item not in self.inputs]
         recorded = self._recorded(others)
         contents = {item: self._content(item) for item in others}
-        job_ids = find_tagged_jobs(server, contents, [entry.content for entry in recorded.values()])
-        if job_ids is None:
-            # An older server shows the tag only on a job.
-            jobs = ((entry, server.find_job(str(entry.job_id))) for entry in recorded.values())
-            tagged = {entry.content for entry, job in jobs if job is not None and job.is_local_only}
-        else:
-            tagged = set(job_ids)
+        found = find_known_inputs(server, contents, [entry.content for entry in recorded.values()])
+        tagged = found.tagged
         known = [item for item in others if self._content(item) in tagged]
         self._add([*known, *(item for item, entry in recorded.items() if entry.content in tagged)])
         self._protect([entry for entry in self._unprotected_entries() if entry.content not in checked], server)
+        return found.kept_local
 
     def _unprotected_entries(self) -> list[Entry]:
         """Return the entries whose jobs are for local-only content, but are not known to have the tag."""
@@ -111,7 +112,7 @@ class LocalOnly:
 
     def _protect(self, entries: Sequence[Entry], server: Server, more_contents: Collection[str] = ()) -> None:
         """Tag the entries' documents, and the user's others with the same content. This never parses or pays."""
-        hashes = _file_hashes([*more_contents, *(entry.content for entry in entries)])
+        hashes = file_hashes([*more_contents, *(entry.content for entry in entries)])
         document_ids = sorted({str(entry.document_id) for entry in entries})
         documents = [
             document
@@ -148,14 +149,12 @@ class LocalOnly:
     def summarize(self, server: Server) -> None:
         """Say how many inputs stayed local. With the tag, say how far it reaches, and otherwise how to lift it."""
         contents = {item: content for item, content in self._contents.items() if item in self.inputs}
-        job_ids = {} if server.is_scratch else find_tagged_jobs(server, contents) or {}
+        job_ids = {} if server.is_scratch else find_known_inputs(server, contents).tagged
         items = [item for item in contents if item.shown not in self._report.unprotected_names]
         if not items:
             return
         say = self._report.say
-        if not server.enforces_local_only:
-            self._report.note("This server is too old to enforce the tag local-only. Upgrade it, and run this again.")
-        elif self.has_tag:
+        if self.has_tag:
             say(f"Protected from upload by the tag local-only: {count(len(items), 'document')}.")
             if unknown := sum(contents[item] not in job_ids for item in items):
                 say(f"For {unknown:,} of them, that holds only for this output folder: the server has no document.")
@@ -165,7 +164,7 @@ class LocalOnly:
             steps = [describe_deletion(documents, server)] if documents else []
             if not self._report.is_printed:
                 steps.append("use another output folder")
-            say(f"To lift that, {', and '.join(steps)}.")
+            say(f"To lift that, {', '.join(steps)}, and add --upload-local.")
 
     def _add(self, known: Sequence[Input]) -> None:
         """Add inputs and their copies, and record them with their current path and content."""
@@ -176,17 +175,7 @@ class LocalOnly:
             if item in self._contents:
                 self._report.local_only(item.shown)
             if not self._dry_run:
-                self._manifest.add_local_only(item.source, item.label, self._content(item))
-
-    def _contents_outside_run(self) -> set[str]:
-        """Read the protected files that are no inputs, since one may have been edited and then copied to an input."""
-        sizes = {version.signature[0] for version in self._versions.values() if version.signature is not None}
-        contents = set()
-        for path in set(self._manifest.local_only_files()) - {item.source for item in self._versions}:
-            with contextlib.suppress(OSError, FileFailed):
-                if os.path.getsize(path) in sizes:
-                    contents.add(read_input(Input(path, path, path, path)).content)
-        return contents
+                self._manifest.local_only.add(item.source, item.label, self._content(item))
 
     def _content(self, item: Input) -> str:
         """Empty for a file that could not be read. Its path is protected all the same."""
@@ -210,26 +199,30 @@ class LocalOnly:
                 with contextlib.suppress(APIError):
                     server.client.cancel(jobs[0].job_id)
             problem = (
-                "The server is too old to tag its earlier job, or this token may not, so a retry or a redo could "
-                f"upload it. Remove it with 'parsegate jobs delete {jobs[0].job_id}'."
+                "This token may not tag its earlier job, so a retry or a redo could upload it. "
+                f"Remove it with 'parsegate jobs delete {jobs[0].job_id}'."
             )
         self._report.unprotected(name, problem, is_failure=self.has_tag)
         return False
 
 
-def find_tagged_jobs(
-    server: Server, contents: Mapping[Input, str], more_contents: Iterable[str] = ()
-) -> dict[str, list[str]] | None:
-    """For each content that has the tag on the server, return its documents' jobs. None if the server is too old."""
+def contents_outside_run(files: RememberedFiles, versions: Mapping[Input, Version]) -> set[str]:
+    """Read the remembered files that are no inputs, since one may have been edited and then copied to an input."""
+    sizes = {version.signature[0] for version in versions.values() if version.signature is not None}
+    contents = set()
+    for path in set(files.paths()) - {item.source for item in versions}:
+        with contextlib.suppress(OSError, FileFailed):
+            if os.path.getsize(path) in sizes:
+                contents.add(read_input(Input(path, path, path, path)).content)
+    return contents
+
+
+def find_known_inputs(server: Server, contents: Mapping[Input, str], more_contents: Iterable[str] = ()) -> KnownFiles:
+    """`find_known_files` for inputs. It names a URL by its `Version.content`."""
     urls = {item.location: content for item, content in contents.items() if item.is_url}
-    documents = server.find_local_only(_file_hashes([*contents.values(), *more_contents]), list(urls))
-    if documents is None:
-        return None
-    job_ids: dict[str, list[str]] = {}
-    for document in documents:
-        content = urls.get(document.get("source_url", ""), document["sha256"])
-        job_ids.setdefault(content, []).append(document["job_id"])
-    return job_ids
+    known = find_known_files(server.client, file_hashes([*contents.values(), *more_contents]), list(urls))
+    tagged = {urls.get(file, file): job_ids for file, job_ids in known.tagged.items()}
+    return KnownFiles(tagged, {urls.get(file, file) for file in known.kept_local})
 
 
 def describe_deletion(job_ids: Sequence[str], server: Server) -> str:
@@ -241,6 +234,6 @@ def describe_deletion(job_ids: Sequence[str], server: Server) -> str:
     return f"{start}delete the documents that have the tag ('{command}'{more})"
 
 
-def _file_hashes(contents: Iterable[str]) -> list[str]:
+def file_hashes(contents: Iterable[str]) -> list[str]:
     """The contents that are a file's hash."""
     return sorted({content for content in contents if content and not content.startswith(URL_SOURCE)})

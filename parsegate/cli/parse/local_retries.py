@@ -1,13 +1,12 @@
-"""The rule that a local run, or a local-only input, never retries a job that could reach the provider.
+"""The rule that an input which stays local never goes on with a job that was meant for the provider.
 
-A retry has the mode and the tags of the job that it retries, and not those of the run. Nothing here does I/O.
+Its retry would buy pages, or mix local ones into paid work. Nothing here does I/O.
 """
 
 from __future__ import annotations
 
-from domain.settings import Mode
 from parsegate.cli.parse.actions import Action, Decision, Reason
-from parsegate.cli.parse.facts import Facts, Run, is_needlessly_paid, is_unprotected
+from parsegate.cli.parse.facts import Facts, Run, is_for_provider, is_unprotected
 from parsegate.cli.parse.manifest import Entry
 
 
@@ -33,11 +32,9 @@ def without_upload(decision: Decision, entry: Entry, run: Run, facts: Facts, *, 
 
 def _could_upload(retry: Decision, entry: Entry, run: Run, facts: Facts) -> bool:
     assert retry.job is not None
-    if retry.job.mode == Mode.MOCK:
-        return False
-    if is_unprotected(retry.job, run):
+    if is_unprotected(retry.job, run) and not retry.job.stays_local:
         return True
-    return is_needlessly_paid(retry.job, entry, run) and not _is_free_renewal(retry, facts)
+    return is_for_provider(retry.job, entry, run) and not _is_free_renewal(retry, facts)
 
 
 def _is_free_renewal(retry: Decision, facts: Facts) -> bool:

@@ -10,11 +10,9 @@ import posixpath
 import shutil
 import sqlite3
 import threading
-from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import asdict, dataclass, field, replace
 from enum import IntEnum
-from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
@@ -22,14 +20,16 @@ from uuid import uuid4
 from domain.errors import StoreUnavailable
 from domain.job.encoded_text import ENCODED_TEXT_WARNING
 from domain.job.local_version import FIRST_LOCAL_VERSION
+from domain.job.non_documents import NON_DOCUMENT_WARNING
 from domain.job.states import FINAL, JobState
+from parsegate.cli.parse.remembered_files import RememberedFiles
 from parsegate.runtime.data_folder import wait_for_lock
 
 STATE_FOLDER: Final = ".parsegate"
 KEPT_FOLDER: Final = f"{STATE_FOLDER}/kept"
 """Has the paid results that a run is about to replace. Each is an entry whose source starts with `KEPT_SOURCE`."""
 KEPT_SOURCE: Final = "kept:"
-VERSION: Final = 3
+VERSION: Final = 4
 """An earlier release refuses a record with a higher version than its own."""
 _SCHEMA: Final = """
     PRAGMA journal_mode = WAL;
@@ -44,6 +44,8 @@ _SCHEMA: Final = """
     CREATE TABLE IF NOT EXISTS requests (id TEXT PRIMARY KEY, entry TEXT);
     CREATE TABLE IF NOT EXISTS local_only (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
     CREATE INDEX IF NOT EXISTS local_only_by_content ON local_only (content);
+    CREATE TABLE IF NOT EXISTS local_choices (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
+    CREATE INDEX IF NOT EXISTS local_choices_by_content ON local_choices (content);
 """
 
 
@@ -138,12 +140,22 @@ class Entry:
     @property
     def has_gaps(self) -> bool:
         """Whether there is a result that lacks something, which the server may have or get by now."""
-        return self.state == JobState.COMPLETED and bool(self.warnings) and not self.is_encoded_text
+        return self.state == JobState.COMPLETED and bool(self.warnings) and not self.has_local_kind
 
     @property
     def is_encoded_text(self) -> bool:
-        """Whether the result is local because the provider does not read the file. Nothing will add to it."""
+        """Whether the result is local because the provider does not read the file."""
         return ENCODED_TEXT_WARNING in self.warnings
+
+    @property
+    def is_non_document(self) -> bool:
+        """Whether the result is local because the file is not a document."""
+        return NON_DOCUMENT_WARNING in self.warnings
+
+    @property
+    def has_local_kind(self) -> bool:
+        """Whether the result is local because of what the file is. Nothing will add to it."""
+        return self.is_encoded_text or self.is_non_document
 
     def may_be_outdated(self, server_version: int) -> bool:
         """Whether there is a result that no run has found current for the server's version of the local parser."""
@@ -176,13 +188,20 @@ def filename_of(label: str) -> str:
 
 
 class Manifest:
-    """An output folder's record. Thread-safe. Methods raise `StoreUnavailable` if it cannot be read or written."""
+    """An output folder's record. Thread-safe. Methods raise `StoreUnavailable` if it cannot be read or written.
+
+    Attributes:
+        local_only: the files that must never be uploaded.
+        local_choices: those for which local mode was chosen, until a paid result is written.
+    """
 
     def __init__(self, folder: Path, database: sqlite3.Connection) -> None:
         self.folder, self.scratch = folder, folder / STATE_FOLDER / "tmp"
         self._database, self._lock = database, threading.Lock()
         self._run("INSERT INTO folder SELECT ? WHERE NOT EXISTS (SELECT 1 FROM folder)", uuid4().hex)
         self.folder_id: str = self._run("SELECT id FROM folder")[0][0]
+        self.local_only = RememberedFiles("local_only", self._run, self.was_copied_with)
+        self.local_choices = RememberedFiles("local_choices", self._run, self.was_copied_with)
 
     def save(self, entry: Entry) -> None:
         row = entry.name, os.fsencode(entry.source), os.fsencode(entry.label), entry.fingerprint
@@ -240,48 +259,11 @@ class Manifest:
         """Return the requests whose jobs may be unfinished, each with its input's entry at that time."""
         return {request_id: Entry(**json.loads(text)) for request_id, text in self._run("SELECT * FROM requests")}
 
-    def add_local_only(self, source: str, label: str, content: str) -> None:
-        """Record for good that an input must not be uploaded."""
-        self._run("INSERT OR IGNORE INTO local_only VALUES (?, ?, ?)", os.fsencode(source), os.fsencode(label), content)
-
-    def is_local_only(self, source: str, label: str, content: str) -> bool:
-        """Whether an input is one that must not be uploaded, or a copy, a later version or a moved version of one."""
-        if self._run("SELECT 1 FROM local_only WHERE source = ? OR content = ?", os.fsencode(source), content or None):
-            return True
-        namesakes = self._local_only_by_name.get(os.path.basename(label), ())
-        return any(self._has_moved(old_source, old_label, source, label) for old_source, old_label in namesakes)
-
-    @cached_property
-    def _local_only_by_name(self) -> dict[str, list[tuple[str, str]]]:
-        """The source and first label of the files that earlier runs protected, by their file name."""
-        files = defaultdict(list)
-        for row in self._run("SELECT DISTINCT source, label FROM local_only"):
-            source, label = map(os.fsdecode, row)
-            if os.path.isabs(source):
-                files[os.path.basename(source)].append((source, label))
-        return files
-
-    def _has_moved(self, old_source: str, old_label: str, source: str, label: str) -> bool:
-        """Whether an input may be a recorded file in its new place.
-
-        A label depends on the folder that a run names, so any end of the file's old path may be its label now.
-        """
-        if label == old_label and not os.path.exists(old_source):
-            return True
-        if label != old_label and not old_source.endswith(f"/{label}"):
-            return False
-        return not os.path.exists(os.path.dirname(old_source)) or self.was_copied_with(old_source, source)
-
     def was_copied_with(self, old_source: str, source: str) -> bool:
         """Whether an input was copied from `old_source` along with this folder, whose original is still beside that."""
         to_output = os.path.relpath(self.folder, os.path.dirname(source))
         old_output = os.path.normpath(os.path.join(os.path.dirname(old_source), to_output))
         return old_output != str(self.folder) and os.path.isdir(os.path.join(old_output, STATE_FOLDER))
-
-    def local_only_files(self) -> list[str]:
-        """Return the paths whose files must not be uploaded."""
-        sources = (os.fsdecode(source) for (source,) in self._run("SELECT DISTINCT source FROM local_only"))
-        return [source for source in sources if os.path.isabs(source)]
 
     def local_only_entries(self) -> list[Entry]:
         """Find the entries that have a job for content that must not be uploaded."""

@@ -21,7 +21,7 @@ from gateway.http.idempotency import id_for_key
 from models.admin.tokens import Bearer, find_bearer
 from models.db.database import reading, server_now
 from models.db.startup import store_url
-from models.jobs.encoded_text import count_for_job
+from models.jobs.local_kinds import count_for_job
 from models.jobs.local_only import IDS_PER_QUERY, is_local_only
 from models.storage.erasures import has_pending_removals
 from models.storage.store import Store
@@ -30,6 +30,7 @@ from parsegate.cli.parse import records
 from parsegate.runtime.data_folder import read_line
 from parsegate.runtime.local_work import describe_leaving_work
 from parsegate.runtime.supervisor import RunningServer
+from parsegate_local.file_types.non_documents import detect_non_document
 from parsegate_local.pool import ParserPool
 
 
@@ -119,7 +120,8 @@ class OwnServer:
         prices = self.settings.prices_at(server_now())
         try:
             with Store(store_url(self.settings), spool=self.settings.data_dir).open(row.document.raw_path) as file:
-                counted = count_for_job(row, parsers.count(file, row.document.filename))
+                is_withheld = row.documents_only and detect_non_document(file, row.document.filename)
+                counted = count_for_job(row, parsers.count(file, row.document.filename), is_withheld=is_withheld)
             row.pages = plan_pages(counted, pricing_terms(row.tier, row.options, prices)).wanted
             row.pages_guessed = counted.guessed
             row.page_count = asdict(counted) if counted.guessed else None

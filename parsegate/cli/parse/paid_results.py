@@ -7,24 +7,39 @@ result is set aside before the run writes anything, under a hidden name with an 
 from __future__ import annotations
 
 import hashlib
+import json
+import math
 import os
 import posixpath
 import shutil
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from domain.errors import StoreUnavailable
+from domain.job.page_sets import PageSet
 from parsegate.cli.parse.manifest import KEPT_FOLDER, KEPT_SOURCE, Entry, Manifest
 from parsegate.cli.parse.names import FORMATS
 
 
-def has_paid_files(manifest: Manifest, name: str, content: str) -> bool:
-    """Whether a paid result of this content is written under a name, or was set aside from there."""
+def find_paid_results(manifest: Manifest, name: str, content: str) -> list[Entry]:
+    """Find the paid results of this content that are written under a name, or were set aside from there."""
     entries = filter(None, [manifest.by_name(name), *manifest.kept_from(name)])
-    own = [entry for entry in entries if entry.is_paid and entry.content == content]
-    paths = (path for entry in own for kind in FORMATS for path in entry.outputs.get(kind, ()))
-    return any(os.path.exists(manifest.folder / path) for path in paths)
+    return [entry for entry in entries if entry.is_paid and entry.content == content and _has_files(manifest, entry)]
+
+
+def _has_files(manifest: Manifest, entry: Entry) -> bool:
+    return any(os.path.exists(manifest.folder / path) for kind in FORMATS for path in entry.outputs.get(kind, ()))
+
+
+def would_lose_pages(paid: Entry, page_ranges: Mapping[str, Any]) -> bool:
+    """Whether a paid result is of the whole document, and a selection leaves out some of its pages."""
+    recorded = json.loads(paid.selection or "{}")
+    is_whole = "target_pages" not in recorded and paid.parsed_pages < recorded.get("max_pages", math.inf)
+    if not page_ranges or not is_whole:
+        return False
+    return bool(PageSet.selected_by({}).up_to(paid.parsed_pages) - PageSet.selected_by({"page_ranges": page_ranges}))
 
 
 def set_aside(manifest: Manifest, entry: Entry) -> None:

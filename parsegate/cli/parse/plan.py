@@ -43,7 +43,7 @@ class Task:
 
     Args:
         signature: the file's size and modification time when it was hashed.
-        is_local_only: the input must not be uploaded.
+        is_local_only, is_kept_local, is_non_document: why the input is not uploaded. See `Run`.
         has_mode_real: see `Run`.
         correlation_id: tells a job that this run created from one that its idempotency key brought back.
         is_new: no earlier run saw its job finish, so its cost counts in this one.
@@ -57,12 +57,19 @@ class Task:
     signature: tuple[int, int] | None
     fingerprints: Fingerprints
     is_local_only: bool = False
+    is_kept_local: bool = False
+    is_non_document: bool = False
     has_mode_real: bool = False
     correlation_id: str = field(default_factory=new_command_id)
     is_new: bool = False
     is_renewal_free: bool = False
     renewal_warning: str | None = None
     ocr_pages: int = 0
+
+    @property
+    def stays_local(self) -> bool:
+        """Whether the local parser gets the input, even if the run uses the provider."""
+        return self.is_local_only or self.is_kept_local or self.is_non_document
 
     @property
     def shown_entry(self) -> Entry:
@@ -84,6 +91,21 @@ class Task:
     def job_id(self) -> str | None:
         """The job to wait for."""
         return self.entry.rest_job_id or self.entry.job_id
+
+
+@dataclass(frozen=True)
+class LocalInputs:
+    """The inputs that a run does not upload.
+
+    Args:
+        tagged: they are local-only.
+        kept: the run uses the provider, but local mode was chosen for them earlier.
+        may_be_bought: those of `kept` for which the server no longer knows a choice, perhaps because of a redo.
+    """
+
+    tagged: Collection[Input] = ()
+    kept: Collection[Input] = ()
+    may_be_bought: Collection[Input] = ()
 
 
 @dataclass(frozen=True)
@@ -125,7 +147,7 @@ class Planner:
         self._report = report
         self._is_routed = is_routed
 
-    def tasks(self, versions: Mapping[Input, Version], local_only: Collection[Input]) -> Iterator[Task]:
+    def tasks(self, versions: Mapping[Input, Version], local: LocalInputs) -> Iterator[Task]:
         new = (item.label for item in versions if self._manifest.by_source(item.source) is None)
         namer = Namer(self._manifest.folder, self._manifest.names(), new)
         for item, version in versions.items():
@@ -136,16 +158,29 @@ class Planner:
                 entry,
                 version.signature,
                 fingerprints,
-                is_local_only=item in local_only,
+                is_local_only=item in local.tagged,
+                is_kept_local=item in local.kept,
+                is_non_document=self._withholds(item),
                 has_mode_real=self._fields.get("mode") == Mode.REAL,
             )
-            origin = Origin.LOCAL_PARSER if task.is_local_only else self._server.origin
+            origin = Origin.LOCAL_PARSER if task.stays_local else self._server.origin
             if not _is_current(entry, fingerprints, origin):
                 self._start_over(task, origin)
-            if is_up_to_date(task.entry, origin, self._server.local_version) and self._writer.is_complete(task.entry):
+            if item not in local.may_be_bought and self._is_up_to_date(task.entry, origin):
                 self._report.unchanged(item.shown, task.entry)
             else:
                 yield task
+
+    def _withholds(self, item: Input) -> bool:
+        """Whether a run with the provider does not send this file. Encoded text has rules of its own."""
+        if "documents_only" not in self._fields or self._server.origin == Origin.LOCAL_PARSER:
+            return False
+        return item.is_non_document() and (self._fields.get("mode") == Mode.REAL or not item.has_encoded_text())
+
+    def _is_up_to_date(self, entry: Entry, origin: Origin) -> bool:
+        if entry.is_non_document and "documents_only" not in self._fields:
+            return False
+        return is_up_to_date(entry, origin, self._server.local_version) and self._writer.is_complete(entry)
 
     def _entry(self, item: Input, content: str, namer: Namer) -> Entry:
         """Return the input's entry. One that has none takes over the entry from before its tree was moved."""

@@ -5,16 +5,18 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
 from domain.job.states import UNSENT, JobState
 from domain.money.amounts import from_credits
 from domain.settings import Mode, Settings
+from parsegate.cli.connection import connect
 from parsegate.cli.discrepancies import advise_on_discrepancies, count_discrepancies, find_discrepancies
 from parsegate.cli.parse.actions import Action
 from parsegate.cli.parse.cancelling import unfinished_jobs
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.expired_documents import PRICE_MAY_RISE, find_needed_documents, has_expired
+from parsegate.cli.parse.interruption import Interruption, uninterrupted
 from parsegate.cli.parse.joined_server import describe_higher_budget, describe_missing_routing
 from parsegate.cli.parse.manifest import Manifest, Origin
 from parsegate.cli.parse.plan import Plan
@@ -24,6 +26,8 @@ from parsegate.cli.parse.report import Cost, Report, count
 from parsegate.cli.parse.runner import Runner, Steps
 from parsegate.cli.parse.server import Server, open_scratch_server, open_server
 from parsegate_client import ParsegateError
+
+CANCEL_LATER: Final = "The server sends them, unless you run 'parsegate jobs cancel --folder DIR' or '--unsent JOB_ID'."
 
 
 @contextlib.contextmanager
@@ -37,14 +41,16 @@ def plan_run(
     *,
     simulator: bool,
     dry_run: bool,
+    upload_local: bool = False,
 ) -> Iterator[PlannedRun]:
     """Open a server, make the plan, and withdraw the earlier jobs that it does not need. Raises as `open_server`.
 
     A command's own server stays idle until `PlannedRun.start_work`, which a dry run must not call: it withdraws
-    nothing. For `excluded`, see `Finder`.
+    nothing. For `excluded`, see `Finder`. Ctrl-C cancels the plan's unsent jobs, and its `KeyboardInterrupt` says so.
     """
     with contextlib.ExitStack() as servers:
-        server = servers.enter_context(open_server(settings, simulator=simulator, mode=mode, note=report.note))
+        opening = open_server(settings, simulator=simulator, mode=mode, note=report.note, upload_local=upload_local)
+        server = servers.enter_context(opening)
         earlier = EarlierJobs(server, manifest, report, excluded, dry_run=dry_run)
         plan = make_plan(server, earlier)
         earlier.apply_plan(plan)
@@ -52,6 +58,11 @@ def plan_run(
         run = PlannedRun(server, plan, earlier, settings, report, servers)
         try:
             yield run
+        except KeyboardInterrupt:
+            if dry_run:
+                raise
+            with uninterrupted():
+                raise KeyboardInterrupt(run.cancel_unsent_jobs(manifest)) from None
         finally:
             with contextlib.suppress(ParsegateError):
                 run.note_jobs_left_waiting()
@@ -79,6 +90,7 @@ class PlannedRun:
     _settings: Settings
     _report: Report
     _servers: contextlib.ExitStack
+    _runner: Runner | None = None
 
     def note_ignored_settings(self, fields: Mapping[str, Any], *, is_routed: bool) -> None:
         """Before a paid run on a joined server, name the command's settings that would have kept the bill lower."""
@@ -91,7 +103,7 @@ class PlannedRun:
 
     @property
     def _may_pay(self) -> bool:
-        actions = {decision.action for task, decision in self.plan.decisions.items() if not task.is_local_only}
+        actions = {decision.action for task, decision in self.plan.decisions.items() if not task.stays_local}
         return self.server.origin != Origin.LOCAL_PARSER and bool(actions & {Action.SUBMIT, Action.RETRY})
 
     def start_work(self) -> None:
@@ -103,8 +115,9 @@ class PlannedRun:
 
     def carry_out(self, steps: Steps, report: Report) -> Cost:
         """Run the tasks and wait for their bills. Return the cost, and say what it leaves out or did not expect."""
+        self._runner = Runner(self.server, steps, report)
         with report.progress("Parsing", len(self.plan.decisions)):
-            jobs = Runner(self.server, steps, report).run(self.plan.decisions, self.earlier.continued)
+            jobs = self._runner.run(self.plan.decisions, self.earlier.continued)
         if stuck := sum(job.is_running for job in jobs):
             report.note(f"The cost leaves out {count(stuck, 'job')} that did not finish.")
         if unbilled := sum(not job.is_running and not job.settled for job in jobs):
@@ -113,6 +126,27 @@ class PlannedRun:
             report.note("The cost leaves out the server's other unfinished jobs, which this run did not ask for.")
         self._note_discrepancies(jobs, report)
         return self._cost(jobs)
+
+    def cancel_unsent_jobs(self, manifest: Manifest) -> str:
+        """Stop the run, and cancel its unsent jobs. Return the sentences that say what became of them."""
+        if self.server.own is not None:
+            self.server.own.running.stop_work()
+        if self._runner is not None:
+            self._runner.wait_for_steps()
+        if self.server.is_scratch:
+            return ""
+        resubmitted = {job.job_id for job in self.earlier.resubmitted}
+        try:
+            # Without retries, because Ctrl-C is ignored meanwhile.
+            with connect(self._settings, max_retries=0) as client:
+                interruption = Interruption(client, manifest, self.plan, resubmitted)
+                interruption.cancel_jobs()
+        except ParsegateError as error:
+            return f"Its unsent jobs could not be cancelled: {error} {CANCEL_LATER}"
+        for withdrawal in interruption.withdrawals:
+            if note := withdrawal.describe():
+                self._report.note(note)
+        return interruption.describe()
 
     def note_jobs_left_waiting(self) -> None:
         """Say what becomes of the run's jobs that its own server has not sent."""

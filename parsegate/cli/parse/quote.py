@@ -80,17 +80,16 @@ def quote_lines(
         sample: from `check_fields`.
     """
     parsed = [task for task, decision in decisions.items() if _needs_quote(task, decision)]
-    billable = [task for task in parsed if not task.is_local_only]
-    local_only = count(len(parsed) - len(billable), "local-only document")
+    billable = [task for task in parsed if not task.stays_local]
     yield from _reason_lines(decisions)
-    is_free = sample["mode"] == "mock"
+    is_free = server.mode.is_local
     with report.progress("Pricing"):
         quotes = {} if is_free else _quote_without_routing(server.client, billable, fields)
     earlier = [price for price in continued if price is not None]
     files, duplicates = distinct_documents(quotes, fields.get("options", {}), reuses_pages=_reuses_pages(sample))
     unpriced = continued.count(None) + (0 if is_free else len(billable) - len(files) - duplicates)
     encoded = {item for item, file in files.items() if file["kind"] == ENCODED_TEXT}
-    local = [task.input for task in parsed if is_free or task.is_local_only or task.input in encoded]
+    local = [task.input for task in parsed if is_free or task.stays_local or task.input in encoded]
     refusals = _too_large_for_parser(local) | _too_large_for_server(server, parsed)
     if files:
         price = _price(server.client, files, fields, sample, dry_run=dry_run)
@@ -114,13 +113,23 @@ def quote_lines(
         yield f"Documents are parsed by {server.parser}."
     elif billable or earlier:
         yield f"Documents are parsed by {server.parser}. {rate_note(sample)}"
-    if len(billable) < len(parsed):
-        yield f"Quote: {local_only}, at no cost."  # Last, because scripts take the first quote for the price.
+    yield from _local_lines(parsed)  # Last, because scripts take the first quote for the price.
     if reread := sum(decision.reason is Reason.FAILED_LOCAL_PAGES for decision in decisions.values()):
         yield f"Quote: the failed pages of {count(reread, 'local result')}, at no cost."
     if free := sum(_is_free_renewal(task, decision, server) for task, decision in decisions.items()):
         yield f"Quote: {count(free, 'result')} of an earlier local parser to renew, at no cost."
     yield from (f"{item.shown}: {refusal}" for item, refusal in refusals.items())
+
+
+def _local_lines(tasks: Sequence[Task]) -> Iterator[str]:
+    """Count the inputs that stay local whatever the run's mode, by their reason."""
+    untagged = [task for task in tasks if not task.is_local_only]
+    if tagged := len(tasks) - len(untagged):
+        yield f"Quote: {count(tagged, 'local-only document')}, at no cost."
+    if kept := sum(task.is_kept_local and not task.is_non_document for task in untagged):
+        yield f"Quote: {count(kept, 'document')} for which local mode was chosen, at no cost."
+    if others := sum(task.is_non_document for task in untagged):
+        yield f"Quote: {count(others, 'file')} of text that is not uploaded, at no cost."
 
 
 def _too_large_for_server(server: Server, tasks: Sequence[Task]) -> dict[Input, str]:
@@ -308,8 +317,8 @@ def budget_lines(quote: Mapping[str, Any]) -> Iterator[str]:
 
 
 def is_renewal_free(client: Client, job: Job, task: Task) -> bool:
-    """Whether a retry pays for nothing: the file is encoded text, or routing still keeps every page that it kept."""
-    if job.is_encoded_text:
+    """Whether a retry pays for nothing: the file has a local kind, or routing still keeps every page it kept."""
+    if job.is_encoded_text or job.is_non_document:
         return True
     lacks_pages = job.remaining_pages or job.has_failed_pages
     if task.input.is_url or not job.local_pages or lacks_pages:

@@ -11,7 +11,6 @@ from domain.job.fallback import has_mock_pages
 from domain.job.local_only import has_local_only_tag
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
-from domain.job.transitions import JOINED
 from domain.money.amounts import from_credits
 from domain.settings import Mode, Routing
 
@@ -36,7 +35,7 @@ class JobPrice(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """A job as ``GET /v1/documents/{job_id}`` describes it. The defaults stand in for what an older server omits."""
+    """A job as ``GET /v1/documents/{job_id}`` describes it. The defaults stand in for null."""
 
     job_id: str
     document_id: str
@@ -53,6 +52,8 @@ class Job:
     raw_sha256: str | None = None
     raw_bytes: int | None = None
     is_local_only: bool = False
+    is_kept_local: bool = False
+    documents_only: bool = False
     reason: str | None = None
     message: str | None = None
     waits_for: str | None = None
@@ -72,10 +73,9 @@ class Job:
     parsed_pages: int | None = None
     local_pages: int = 0
     local_version: int | None = None
-    is_outdated: bool | None = None
-    """None if the server is too old to say."""
-    is_encoded_text: bool | None = None
-    """None if the server is so old that it uploads such files."""
+    is_outdated: bool = False
+    is_encoded_text: bool = False
+    is_non_document: bool = False
     fallback_pages: str | None = None
     truncated: bool = False
     remaining_pages: str | None = None
@@ -90,11 +90,7 @@ class Job:
                 values[name] = convert(values[name])
         values["has_failed_pages"] = bool(body["failed_pages"])
         values["is_local_only"] = has_local_only_tag(body["tags"])
-        values["is_routed"] = body.get("routing") == Routing.AUTO
-        is_bought = body["provenance"] in {Provenance.REAL, Provenance.MIXED} and not body.get("copied_from")
-        values.setdefault("settled", bool(body["credits"]) or not is_bought)  # An older server does not say.
-        if "joined_by" not in body and any(step["who"] == JOINED for step in body.get("history", ())):
-            values["joined_by"] = Caller.OTHER  # An older server shows a later caller only in the history.
+        values["is_routed"] = body["routing"] == Routing.AUTO
         return cls(**values)
 
     @property
@@ -109,7 +105,7 @@ class Job:
 
     @property
     def stays_local(self) -> bool:
-        """Whether its own mode or tag keeps it and its retries from the provider, whatever the server's mode."""
+        """Whether its own mode or tag keeps it from the provider, whatever the server's mode."""
         return self.mode == Mode.MOCK or self.is_local_only
 
     @property
@@ -141,8 +137,8 @@ class Job:
 
     @property
     def has_fallback_pages(self) -> bool:
-        """Whether its result has pages from local mode or a fallback. Routed ones and encoded text do not count."""
-        return has_mock_pages(self) and not self.is_encoded_text
+        """Whether its result has pages from local mode or a fallback. Routed ones and local kinds do not count."""
+        return has_mock_pages(self) and not self.is_encoded_text and not self.is_non_document
 
     @property
     def is_all_local(self) -> bool:

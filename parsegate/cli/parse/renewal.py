@@ -65,8 +65,7 @@ def renew_earlier_job(job: Job, entry: Entry, run: Run, facts: Facts) -> Decisio
 
 def note_version(entry: Entry, result: Job, server_version: int) -> None:
     """Note in the entry up to which version of the local parser its result is known to be current."""
-    is_found_current = result.is_outdated is False
-    if is_found_current:
+    if not result.is_outdated:
         entry.local_version = server_version
     elif result.local_version is not None:
         entry.local_version = result.local_version
@@ -101,7 +100,7 @@ def _needs_new_local_parse(entry: Entry, run: Run, result: Job | None) -> bool:
         return False
     if result is None:
         return True
-    return bool(result.is_outdated) and result.is_all_local
+    return result.is_outdated and result.is_all_local
 
 
 def _choose_retry(run: Run, facts: Facts) -> Decision | None:

@@ -17,10 +17,12 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from domain.errors import ADD_CREDITS
 from domain.job.encoded_text import ENCODED_TEXT_WARNING, WHY_NOT_UPLOADED
+from domain.job.non_documents import NON_DOCUMENT_WARNING, WHAT_IS_NO_DOCUMENT
 from domain.job.states import JobState
 from domain.job.waiting import WaitCause
 from domain.money.amounts import format_usd, to_usd
 from parsegate.cli.formatting import sentence
+from parsegate.cli.local_mode import describe_kept
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
 from parsegate.cli.tables import printable
@@ -28,9 +30,10 @@ from parsegate.cli.tables import printable
 _IDS_AND_NUMBERS: Final = re.compile(r"[\w-]*\d[\w-]*")
 TRUNCATED_SOURCE_WARNING: Final = (
     f"This result is raw source, because {WHY_NOT_UPLOADED}. It stays truncated, and the rest is not bought. "
-    "Instead of a retry, parse this file into a new output folder, which gives its text for free. "
-    "If your server is older than 0.13.0, add --mode local."
+    "Instead of a retry, parse this file into a new output folder, which gives its text for free."
 )
+_WARNINGS_IN_SUMMARY: Final = frozenset({ENCODED_TEXT_WARNING, NON_DOCUMENT_WARNING})
+"""The summary gives these reasons once for all such files."""
 _STAND_INS: Final[Mapping[int, str]] = {
     Origin.LOCAL_PARSER: "the local parser",
     Origin.SIMULATOR: "the simulator",
@@ -76,6 +79,7 @@ class Report:
         self._wait_messages: set[str] = set()
         self._wait_causes: set[str | None] = set()
         self._local_only: set[str] = set()
+        self._chosen_local: set[str] = set()
         self._bar: Progress | None = None
 
     @property
@@ -110,7 +114,10 @@ class Report:
 
     def finished(self, name: str, entry: Entry, job: Job, *, is_new: bool) -> None:
         """Report a job in a final state. For `is_new`, see `Task`."""
+        if job.is_kept_local:
+            self.chosen_local(name)
         if job.state != JobState.COMPLETED:
+            self._counts["kept_local"] += self._is_kept_local(name, entry) and job.job_id != entry.rest_job_id
             message = sentence(job.message or f"The job was {job.state}")
             message = f"{message} ({job.reason}, job {job.job_id})"
             if job.job_id == entry.rest_job_id:
@@ -125,7 +132,7 @@ class Report:
         paths = ""
         if self._folder is not None:
             paths = " -> " + ", ".join(str(self._folder / entry.outputs[kind][0]) for kind in self._formats)
-        is_local = entry.origin == Origin.LOCAL_PARSER or entry.is_encoded_text
+        is_local = entry.origin == Origin.LOCAL_PARSER or entry.has_local_kind
         parser = " (local parser)" if is_local else ""
         self.say(f"{outcome:<9} {name}{paths}{parser}")
         self._has_result(outcome, name, entry)
@@ -147,6 +154,19 @@ class Report:
     def local_only(self, name: str) -> None:
         """Count an input that must not be uploaded."""
         self._local_only.add(name)
+
+    def chosen_local(self, name: str) -> None:
+        """Note an input that is not uploaded because local mode was chosen for it."""
+        self._chosen_local.add(name)
+
+    def note_kept_local(self, *, is_local_run: bool, planned: int = 0) -> None:
+        """Say how many inputs have stayed local by choice, and how to buy them. A dry run adds those it `planned`."""
+        number = self._counts["kept_local"] + planned
+        if number and is_local_run:
+            files = count(number, "file")
+            self.note(f"Local mode is remembered for {files}. Only --upload-local or --mode real uploads such files.")
+        elif number:
+            self.note(describe_kept(number))
 
     def unprotected(self, name: str, message: str, *, is_failure: bool) -> None:
         """Report a local-only input with an earlier job that could still be uploaded."""
@@ -191,6 +211,12 @@ class Report:
         if self._counts["encoded_text"]:
             results = count(self._counts["encoded_text"], "result")
             self.note(f"The local parser made {results}, because {WHY_NOT_UPLOADED}.")
+        if self._counts["non_document"]:
+            results = count(self._counts["non_document"], "result")
+            self.note(
+                f"The local parser made {results}, because {WHAT_IS_NO_DOCUMENT} is not uploaded. "
+                "To send such a file to LlamaParse, name it as the only input, with --mode real."
+            )
         for parser, number in self._stand_ins.items():
             self.note(f"{count(number, 'result')} came from {parser}. A run with LlamaParse replaces such results.")
         if WaitCause.CREDITS in self._wait_causes:
@@ -205,8 +231,7 @@ class Report:
             )
 
     def _has_result(self, outcome: str, name: str, entry: Entry) -> None:
-        # The summary gives the reason for encoded text, once for all such files.
-        warnings = [warning for warning in entry.warnings if warning != ENCODED_TEXT_WARNING]
+        warnings = [warning for warning in entry.warnings if warning not in _WARNINGS_IN_SUMMARY]
         for warning in warnings:
             self.note(f"warning   {name}: {warning}")
         self._counts["warned"] += bool(warnings)
@@ -215,9 +240,16 @@ class Report:
         is_routed_locally = entry.is_all_local and entry.origin != Origin.LOCAL_PARSER
         if entry.is_encoded_text:
             self._counts["encoded_text"] += 1
+        elif entry.is_non_document:
+            self._counts["non_document"] += 1
+        elif self._is_kept_local(name, entry):
+            self._counts["kept_local"] += 1
         elif name not in self._local_only and not is_routed_locally and (parser := _STAND_INS.get(entry.origin)):
             self._stand_ins[parser] += 1
         self._count(outcome)
+
+    def _is_kept_local(self, name: str, entry: Entry) -> bool:
+        return name in self._chosen_local and name not in self._local_only and entry.origin == Origin.LOCAL_PARSER
 
     def _count(self, outcome: str) -> None:
         self._counts[outcome] += 1

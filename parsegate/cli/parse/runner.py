@@ -38,6 +38,7 @@ QUIET_WAIT_S: Final = 3.0
 """Most bills arrive within this time, so a shorter wait for them is not announced."""
 PROVIDER_CHECK_S: Final = 3.0
 MAX_OUTAGE_S: Final = 600.0
+STEP_GRACE_S: Final = 1.0
 _RUNNING: Final = ",".join(state.value for state in JobState if state not in FINAL and state != JobState.DEFERRED)
 
 Step = Callable[[Task], Job]
@@ -74,6 +75,8 @@ class Runner:
         self._next_poll = 0.0
         self._provider_checked = self._provider_seen = time.monotonic()
         self._is_stopped = False
+        # Ctrl-C does not wait for a long upload: every step is safe to interrupt and repeat.
+        self._threads = [threading.Thread(target=self._work, name="parse", daemon=True) for _ in range(THREADS)]
 
     def run(self, tasks: Collection[Task], earlier: Iterable[Job]) -> Collection[Job]:
         """Run the tasks, wait for the earlier jobs too, and return the last state of each job whose cost counts.
@@ -81,9 +84,8 @@ class Runner:
         Raises the client's error if the server is lost or rejects the token.
         """
         self._counted = {job.job_id: job for job in earlier}
-        for _ in range(THREADS):
-            # Ctrl-C does not wait for an upload: every step is safe to interrupt and repeat.
-            threading.Thread(target=self._work, name="parse", daemon=True).start()
+        for thread in self._threads:
+            thread.start()
         try:
             self._complete(self._jobs.start, tasks)
             # A task that failed may have a job all the same.
@@ -100,6 +102,13 @@ class Runner:
             else:
                 self._report.unchanged(task.input.shown, task.shown_entry, why=describe_wait(job))
         return self._counted.values()
+
+    def wait_for_steps(self) -> None:
+        """Give the steps that were under way when `run` ended a moment to finish, so that their jobs exist."""
+        deadline = time.monotonic() + STEP_GRACE_S
+        for thread in self._threads:
+            if thread.is_alive():
+                thread.join(max(deadline - time.monotonic(), 0))
 
     def _complete(self, step: Step, tasks: Iterable[Task]) -> None:
         """Take a step for each task, and follow its job until that has ended or is deferred."""

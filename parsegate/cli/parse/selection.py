@@ -10,6 +10,7 @@ from domain.errors import RequestRejected
 from domain.job.document_extensions import has_document_extension
 from parsegate_local.file_types.file_kind import HEAD_BYTES, ZIP_MAGIC, file_kind, file_suffix, reject_media
 from parsegate_local.file_types.lfs_pointers import reject_lfs_pointer
+from parsegate_local.file_types.non_documents import has_json_name
 from parsegate_local.pool import ParserInternalError, ParserPool
 
 _CLUTTER_NAMES: Final = (
@@ -50,7 +51,7 @@ def has_readable_type(path: str, parsers: ParserPool) -> bool:
     A file that cannot be examined counts as readable, so that it is reported and not skipped.
     """
     name = os.path.basename(path)
-    if has_document_extension(name):
+    if has_document_extension(name) and not has_json_name(name):
         return True
     if file_suffix(name) in _SHORTCUT_SUFFIXES:
         return False
@@ -58,7 +59,7 @@ def has_readable_type(path: str, parsers: ParserPool) -> bool:
         with open(path, "rb") as content:
             reject_media(content, name)
             reject_lfs_pointer(content)
-            return _has_readable_content(content, name, parsers)
+            return has_json_name(name) or _has_readable_content(content, name, parsers)
     except RequestRejected:
         return False
     except (OSError, ParserInternalError):

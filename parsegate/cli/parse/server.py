@@ -10,7 +10,7 @@ import os
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TextIO
@@ -25,11 +25,11 @@ from domain.settings import Mode, Settings
 from domain.telemetry.logs import configure_logs
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, connect
 from parsegate.cli.loading import loading_modules
-from parsegate.cli.parse.joined_server import STAYS_LOCAL, would_be_local_alone
+from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, post_in_batches, read_status
 from parsegate.cli.parse.manifest import Origin
 from parsegate.cli.parse.records import Job
 from parsegate.runtime.data_folder import OFFLINE_MARK, USERS_LOCK_FILE, is_locked, read_line, wait_for_lock
-from parsegate_client import APIError, Client, NotFound
+from parsegate_client import APIError, Client
 
 if TYPE_CHECKING:
     from parsegate.cli.parse.own_server import OwnServer
@@ -38,8 +38,6 @@ UNFINISHED_STATES: Final = ",".join(state.value for state in JobState if state n
 START_POLL_S: Final = 0.1
 MAX_RETRIES: Final = 6
 """Enough for a long run to outlast a restart of the server."""
-MAX_LOOKUP_VALUES: Final = 1000
-"""The server's limit for one request."""
 _GONE: Final = (404, 410)
 _LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 Note = Callable[[str], None]
@@ -57,14 +55,12 @@ class Server:
         is_trial: it uses the trial's data.
         is_scratch: its data is deleted when this command ends.
         verifies_pages: its local parser is known to verify pages.
-        enforces_local_only: it never uploads a document with the tag `local-only`. To an older one, that is a label.
-        local_version: that of its local parser. For a server that does not say, the first, so that nothing is renewed.
-        mode: for the jobs that have none of their own.
-        lasting_mode: for those that outlast this run. A server for ``--mode local`` may be local only until it stops.
+        local_version: that of its local parser.
+        active_mode: for the jobs that have none of their own.
+        mode: that of this command's submissions.
         has_key: its gateway has an API key. Another server's workers may have one even if it has none.
         own: set if this command runs it.
         is_joined: another process runs it on this command's data folder, and no setting names it.
-        run_mode: the mode that this command must give its jobs, if any.
     """
 
     client: Client
@@ -75,14 +71,12 @@ class Server:
     is_trial: bool = False
     is_scratch: bool = False
     verifies_pages: bool = False
-    enforces_local_only: bool = False
     local_version: int = FIRST_LOCAL_VERSION
-    mode: Mode = Mode.REAL
-    lasting_mode: Mode = Mode.REAL
+    active_mode: Mode = Mode.REAL
+    mode: CommandMode = field(default_factory=CommandMode)
     has_key: bool = True
     own: OwnServer | None = None
     is_joined: bool = False
-    run_mode: Mode | None = None
 
     @property
     def is_temporary(self) -> bool:
@@ -110,37 +104,23 @@ class Server:
         response = self.client.request("GET", f"/v1/documents/{job_id}/result", params={"format": "json"})
         return list(response.json()["pages"])
 
-    def find_local_only(self, hashes: Sequence[str], urls: Sequence[str]) -> list[Mapping[str, Any]] | None:
-        """Return the local-only documents with one of these contents or URLs. None if the server is too old to say."""
-        by_content = self._post_in_batches("/v1/local-only/search", "sha256", hashes)
-        by_url = self._post_in_batches("/v1/local-only/search", "source_urls", urls)
-        return None if by_content is None or by_url is None else by_content + by_url
-
     def tag_local_only(
         self, hashes: Sequence[str], document_ids: Sequence[str], user_id: str | None
     ) -> list[Mapping[str, Any]]:
         """Tag the user's documents with these contents, and the listed ones. Return those that have the tag now."""
         try:
             # A request without a user would cover every user's documents.
-            by_content = self._post_in_batches("/v1/local-only", "sha256", hashes, user_id=user_id or str(NO_USER))
+            by_content = self._tag("sha256", hashes, user_id=user_id or str(NO_USER))
         except APIError as error:
             if user_id is not None or error.code != "foreign_user":
                 raise
-            by_content = self._post_in_batches("/v1/local-only", "sha256", hashes)  # The token has a user of its own.
-        by_id = self._post_in_batches("/v1/local-only", "document_ids", document_ids, user_id=user_id)
-        return [*(by_content or ()), *(by_id or ())]
+            by_content = self._tag("sha256", hashes)  # The token has a user of its own.
+        by_id = self._tag("document_ids", document_ids, user_id=user_id)
+        return by_content + by_id
 
-    def _post_in_batches(
-        self, path: str, name: str, values: Sequence[str], **fields: str | None
-    ) -> list[Mapping[str, Any]] | None:
-        documents = []
-        for start in range(0, len(values), MAX_LOOKUP_VALUES):
-            body = {name: values[start : start + MAX_LOOKUP_VALUES], **fields}
-            try:
-                documents += self.client.request("POST", path, json=body).json()["documents"]
-            except NotFound:
-                return None
-        return documents
+    def _tag(self, name: str, values: Sequence[str], **fields: str | None) -> list[Mapping[str, Any]]:
+        responses = post_in_batches(self.client, "/v1/local-only", name, values, **fields)
+        return [document for response in responses for document in response["documents"]]
 
     def is_other(self, name: str) -> bool:
         """Whether a recorded name is that of another server, which may still exist."""
@@ -148,7 +128,9 @@ class Server:
 
 
 @contextlib.contextmanager
-def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note: Note) -> Iterator[Server]:
+def open_server(
+    settings: Settings, *, simulator: bool, mode: Mode | None, note: Note, upload_local: bool = False
+) -> Iterator[Server]:
     """Use the configured server, or the one that runs on the data folder, or else start an idle one there.
 
     A configured server is never replaced, because a second ledger could pay for the same documents again.
@@ -157,37 +139,35 @@ def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note:
         mode: the mode that the caller wants for its jobs. For the local parser, a started server calls no provider.
 
     Raises:
-        BadSetting: a setting is missing, or `simulator` was asked for and the server does not use it.
+        BadSetting: a setting is missing, the server is too old, or it cannot do what a flag asks for.
         parsegate_client.ParsegateError: the server is unreachable or rejects the token.
     """
     with contextlib.ExitStack() as stack:
         name = str(settings.data_dir.resolve())
         own = None
         is_joined = False
-        may_go_live = False
         if settings.client_url is not None:
             name = redact_url(settings.client_url)
         elif settings.client_token is None and settings.amqp_url is None:
             start = partial(_embedded_stack, settings, simulator=simulator, note=note, mode=mode)
             own = stack.enter_context(_local_server(settings.data_dir, start, note, mode))
             is_joined = own is None
-            may_go_live = _goes_live_at_next_start(settings, own)
         client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
-        status = client.request("GET", "/v1/mode").json()
-        server_mode = Mode(status["mode"])
-        # A local server needs no mode in the request. With one, a repeated ``--document-id`` would be a conflict.
-        follows_paid_mode = mode is None and server_mode is not Mode.MOCK
-        if is_joined and follows_paid_mode and would_be_local_alone(settings):
+        status = read_status(client)
+        command_mode = CommandMode.of(mode, settings, status, upload_local=upload_local)
+        if command_mode.overrides_server:
             note(STAYS_LOCAL)
-            mode = Mode.MOCK
-        origin, parser = _describe_parser(status, mode)
+        provider_origin, parser = _describe_provider(status)
+        origin = provider_origin
+        if command_mode.is_local:
+            origin = Origin.LOCAL_PARSER
+            parser = _describe_local_parser(command_mode)
         if simulator and origin > Origin.SIMULATOR:
             raise BadSetting(
                 f"--simulator was given, but the server for {name} sends documents to {parser}. "
                 "Stop that server, leave out --simulator, or set another PARSEGATE_DATA_DIR and no PARSEGATE_URL."
             )
-        provider_origin, _ = _describe_parser(status, Mode.REAL)
-        is_trial = bool(status.get("simulator"))
+        is_trial = status["simulator"]
         yield Server(
             client,
             trial_name(name) if is_trial else name,
@@ -196,25 +176,13 @@ def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note:
             provider_origin=provider_origin,
             is_trial=is_trial,
             verifies_pages=own is not None and settings.verify_pages,
-            enforces_local_only=bool(status.get("enforces_local_only")),
-            local_version=status.get("local_version", FIRST_LOCAL_VERSION),
-            mode=server_mode,
-            lasting_mode=Mode.REAL if may_go_live else server_mode,
+            local_version=status["local_version"],
+            active_mode=Mode(status["mode"]),
+            mode=command_mode,
             has_key=status["provider"] is not None,
             own=own,
             is_joined=is_joined,
-            run_mode=mode,
         )
-
-
-def _goes_live_at_next_start(settings: Settings, own: OwnServer | None) -> bool:
-    """Whether the folder's server was started for ``--mode local``, while these settings would use the provider."""
-    if own is None:
-        url = read_line(settings.data_dir / LOCK_FILE) or ""
-        return url.endswith(OFFLINE_MARK) and settings.effective_mode is not Mode.MOCK
-    from models.admin.runtime_settings import mode_after_start
-
-    return own.is_offline and mode_after_start(settings) is not Mode.MOCK
 
 
 def trial_name(name: str) -> str:
@@ -231,13 +199,14 @@ def open_scratch_server(settings: Settings, note: Note) -> Iterator[Server]:
             yield replace(server, is_scratch=True)
 
 
-def _describe_parser(status: Mapping[str, Any], mode: Mode | None) -> tuple[Origin, str]:
-    if mode is Mode.MOCK:
-        return Origin.LOCAL_PARSER, "the local parser, at no cost"
-    if mode is None and status["mode"] == Mode.MOCK:
-        advice = "" if status["provider"] else " Set LLAMA_CLOUD_API_KEY to use LlamaParse."
-        return Origin.LOCAL_PARSER, f"the local parser, at no cost (local mode).{advice}".removesuffix(".")
-    if status.get("simulator"):
+def _describe_local_parser(mode: CommandMode) -> str:
+    if mode.is_local_by_choice:
+        return "the local parser, at no cost"
+    return "the local parser, at no cost (local mode). Set LLAMA_CLOUD_API_KEY to use LlamaParse"
+
+
+def _describe_provider(status: Mapping[str, Any]) -> tuple[Origin, str]:
+    if status["simulator"]:
         return Origin.SIMULATOR, "the simulator, so nothing is charged"
     # A gateway may have no API key, and then does not know its workers' provider.
     provider = status["provider"] or "LlamaParse"

@@ -1,0 +1,110 @@
+"""Decides what ``parsegate submit`` says about each of its files, so that none that was kept local is uploaded."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import click
+
+from domain.errors import RequestRejected
+from domain.job.local_only import has_local_only_tag, with_local_only_tag
+from domain.settings import Mode, read_settings
+from parsegate.cli.commands.money import show_quote
+from parsegate.cli.formatting import pluralize
+from parsegate.cli.local_mode import (
+    STAYS_LOCAL,
+    CommandMode,
+    KnownFiles,
+    describe_kept,
+    find_known_files,
+    read_status,
+    record_choices,
+)
+from parsegate_client import Client
+
+
+class FileSubmission(NamedTuple):
+    """A file, and the fields of its request."""
+
+    path: Path
+    fields: Mapping[str, Any]
+
+    @property
+    def stays_local(self) -> bool:
+        return bool(self.fields.get("keep_local")) or has_local_only_tag(self.fields.get("tags", ()))
+
+
+def plan_submissions(
+    client: Client,
+    files: Sequence[Path],
+    fields: Mapping[str, Any],
+    given: Mode | None,
+    *,
+    upload_local: bool,
+    dry_run: bool,
+) -> list[FileSubmission]:
+    """Ask the server about the files, and say on standard error which of them stay local.
+
+    Raises:
+        BadSetting: the server is too old, or `upload_local` could have no effect.
+        RequestRejected: a file cannot be read.
+    """
+    mode = CommandMode.of(given, read_settings(), read_status(client), upload_local=upload_local)
+    if mode.overrides_server:
+        click.echo(STAYS_LOCAL, err=True)
+    shared = {**fields, **mode.fields}
+    if given is not Mode.REAL or len(files) > 1:
+        shared["documents_only"] = True
+    if has_local_only_tag(fields.get("tags", ())):
+        return [FileSubmission(path, shared) for path in files]
+    hashes = [_sha256(path) for path in files]
+    known = find_known_files(client, sorted(set(hashes)))
+    if mode.is_local_by_choice and not dry_run:
+        # A repeated --document-id gets no new job, which would have recorded the choice.
+        record_choices(client, sorted(set(hashes) - known.kept_local), fields.get("user_id"))
+    return _with_own_fields(zip(files, hashes, strict=True), shared, mode, known)
+
+
+def _with_own_fields(
+    files: Iterable[tuple[Path, str]], fields: Mapping[str, Any], mode: CommandMode, known: KnownFiles
+) -> list[FileSubmission]:
+    """Add to the command's `fields` what each file, given with its hash, needs."""
+    submissions = []
+    tagged = 0
+    kept = 0
+    for path, sha256 in files:
+        own: dict[str, Any] = {}
+        if sha256 in known.tagged:
+            own["tags"] = with_local_only_tag(fields.get("tags", ()))
+            tagged += 1
+        elif mode.has_upload_flag:
+            own["upload_local"] = True
+        elif sha256 in known.kept_local and not mode.uploads_local and not mode.is_local_by_choice:
+            own["keep_local"] = True
+            kept += 1
+        submissions.append(FileSubmission(path, {**fields, **own}))
+    if tagged:
+        number = pluralize(tagged, "file")
+        click.echo(f"Not sent to LlamaParse, because of an earlier tag local-only: {number}.", err=True)
+    if kept:
+        click.echo(describe_kept(kept), err=True)
+    return submissions
+
+
+def quote_submissions(submissions: Sequence[FileSubmission], as_json: bool) -> None:
+    """Print the price of the files that may be uploaded. If there are none, that of local mode."""
+    quoted = [submission for submission in submissions if not submission.stays_local] or submissions
+    show_quote([submission.path for submission in quoted], quoted[0].fields, as_json)
+
+
+def _sha256(path: Path) -> str:
+    from parsegate.cli.tables import printable
+
+    try:
+        with path.open("rb") as file:
+            return hashlib.file_digest(file, "sha256").hexdigest()
+    except OSError as error:
+        raise RequestRejected(f"Cannot read {printable(path)}: {error.strerror or error}") from None

@@ -1,0 +1,131 @@
+"""What ``parse``, ``submit`` and ``compare`` ask and tell a server about local mode, before they send it a file."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+import click
+
+from domain.errors import BadSetting
+from domain.settings import Mode, Settings
+from parsegate.cli.connection import call
+from parsegate_client import Client
+
+MAX_LOOKUP_VALUES: Final = 1000
+"""The server's limit for one request."""
+STAYS_LOCAL: Final = "PARSEGATE_MODE or SERVICE_MODE names local mode, so this is local, although the server is not."
+
+upload_local_option: Final = click.option(
+    "--upload-local",
+    is_flag=True,
+    help="Also upload the documents for which local mode was chosen. It never lifts the tag local-only.",
+)
+
+
+def read_status(client: Client) -> dict[str, Any]:
+    """Return ``GET /v1/mode``. Raises `BadSetting` for a server that would not keep local files local."""
+    status = call(client, "GET", "/v1/mode")
+    if "version" not in status:
+        raise BadSetting(
+            f"The server at {client.base_url} is older than this command, and could upload files that should stay "
+            "local. Upgrade it. Nothing was sent."
+        )
+    return status
+
+
+@dataclass(frozen=True)
+class CommandMode:
+    """The mode of one command's submissions.
+
+    Attributes:
+        given: by ``--mode``.
+        is_local: the local parser gets every file, by choice or because the server has no API key.
+        is_local_by_choice: the flag, the command's setting or the server chose local mode.
+        overrides_server: only the command's setting makes it local.
+        has_upload_flag: ``--upload-local``.
+    """
+
+    given: Mode | None = None
+    is_local: bool = False
+    is_local_by_choice: bool = False
+    overrides_server: bool = False
+    has_upload_flag: bool = False
+
+    @classmethod
+    def of(
+        cls, given: Mode | None, settings: Settings, status: Mapping[str, Any], *, upload_local: bool = False
+    ) -> CommandMode:
+        """Raises `BadSetting` if `upload_local` could have no effect. `status` is from `read_status`."""
+        is_server_local = status["mode"] == Mode.MOCK
+        if given is None:
+            is_choice = settings.names_local_mode or status["is_local_by_choice"]
+            is_local = is_choice or is_server_local
+        else:
+            is_local = is_choice = given is Mode.MOCK
+        if upload_local and is_local:
+            advice = "Use --mode real instead." if is_choice else "Set LLAMA_CLOUD_API_KEY for the server."
+            raise BadSetting(f"--upload-local needs LlamaParse, but the mode is local. {advice}")
+        return cls(
+            given,
+            is_local=is_local,
+            is_local_by_choice=is_choice,
+            overrides_server=given is None and is_local and not is_server_local,
+            has_upload_flag=upload_local,
+        )
+
+    @property
+    def uploads_local(self) -> bool:
+        """Whether the files for which local mode was chosen earlier are uploaded too."""
+        return self.has_upload_flag or self.given is Mode.REAL
+
+    @property
+    def fields(self) -> dict[str, Any]:
+        """What each submission says, so that no switch on the server overrides a choice."""
+        if self.given is not None:
+            return {"mode": self.given.value}
+        return {"keep_local": True} if self.is_local_by_choice else {}
+
+
+@dataclass
+class KnownFiles:
+    """What a server remembers about some files, by their SHA-256 or URL.
+
+    Attributes:
+        tagged: for each file that has the tag `local-only`, the jobs of its documents.
+        kept_local: local mode was chosen for these, and the provider has not parsed them.
+    """
+
+    tagged: dict[str, list[str]] = field(default_factory=dict)
+    kept_local: set[str] = field(default_factory=set)
+
+
+def find_known_files(client: Client, hashes: Sequence[str], urls: Sequence[str] = ()) -> KnownFiles:
+    """Ask the server which of the files must stay local."""
+    known = KnownFiles()
+    for name, values in (("sha256", hashes), ("source_urls", urls)):
+        for response in post_in_batches(client, "/v1/local-only/search", name, values):
+            known.kept_local.update(response["kept_local"])
+            for document in response["documents"]:
+                known.tagged.setdefault(document.get("source_url", document["sha256"]), []).append(document["job_id"])
+    return known
+
+
+def record_choices(client: Client, hashes: Sequence[str], user_id: str | None) -> None:
+    """Tell the server that local mode was chosen for these files, because some may get no new job there."""
+    list(post_in_batches(client, "/v1/local-choices", "sha256", hashes, user_id=user_id))
+
+
+def post_in_batches(
+    client: Client, path: str, name: str, values: Sequence[str], **fields: str | None
+) -> Iterator[dict[str, Any]]:
+    """Send the `values` in a field called `name`, in as many requests as the server needs, and yield the responses."""
+    for start in range(0, len(values), MAX_LOOKUP_VALUES):
+        yield call(client, "POST", path, json={name: values[start : start + MAX_LOOKUP_VALUES], **fields})
+
+
+def describe_kept(number: int) -> str:
+    """Say how many files a command did not upload because of an earlier choice, and how to buy them."""
+    files, them = ("1 file", "it") if number == 1 else (f"{number:,} files", "them")
+    return f"Kept {files} local, because local mode was chosen for {them}. To buy {them}, add --upload-local."
