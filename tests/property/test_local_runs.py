@@ -53,7 +53,6 @@ def some_entry(random, job):
 
 def some_local_run(random, server_mode):
     fields = flags(random, "retry_all", "split", "is_routed", "has_document_id", "is_local_only")
-    fields |= flags(random, "enforces_local_only", chance=0.9)
     return Run(Origin.LOCAL_PARSER, local_version=LOCAL_VERSION, server_mode=server_mode, **fields)
 
 
@@ -65,21 +64,25 @@ def decisions(seed, server_mode):
     known = flags(random, "is_written", "is_renewal_free")
     known |= flags(random, "is_edited", "has_copy", "has_paid_files", chance=0.1)
     facts = Facts(jobs, **known)
-    yield run, facts, decide(some_entry(random, random.choice(jobs)), run, facts)
+    entry = some_entry(random, random.choice(jobs))
+    yield entry, run, facts, decide(entry, run, facts)
 
     facts = Facts(jobs)
-    decision = decide_for_earlier_job(random.choice(jobs), Entry("a", "/in/a.pdf", "a.pdf"), run, facts)
+    entry = Entry("a", "/in/a.pdf", "a.pdf")
+    decision = decide_for_earlier_job(random.choice(jobs), entry, run, facts)
     assert not (run.has_document_id and decision.action is Action.SUBMIT), f"seed {seed} submits without end"
-    yield run, facts, decision
+    yield entry, run, facts, decision
 
 
-def why_it_stays_local(retry, run, facts):
+def why_it_stays_local(retry, entry, run, facts):
     """What the server would do with the retry, stated without the code under test."""
     job = retry.job
-    if job.is_local_only and run.enforces_local_only:
+    if job.is_local_only:
         return "tag"
-    if (job.mode or run.server_mode) is Mode.MOCK:
+    if job.mode is Mode.MOCK:
         return "mode"
+    if job.mode is None and entry.origin == Origin.LOCAL_PARSER:
+        return "request"  # It has `keep_local` or `only_if_local`.
     if retry.reason is not Reason.OUTDATED or not facts.is_renewal_free:
         return None
     lacks_tag = run.is_local_only and not job.is_local_only
@@ -92,9 +95,9 @@ def why_it_stays_local(retry, run, facts):
 def test_a_local_run_retries_only_jobs_that_stay_local(server_mode):
     seen = set()
     for seed in range(CASES):
-        for run, facts, decision in decisions(seed, server_mode):
+        for entry, run, facts, decision in decisions(seed, server_mode):
             if decision.action is Action.RETRY:
-                why = why_it_stays_local(decision, run, facts)
+                why = why_it_stays_local(decision, entry, run, facts)
                 assert why is not None, f"seed {seed}: {decision}"
                 seen.add(why)
-    assert seen == {"tag", "mode", "free renewal"}
+    assert seen == {"tag", "mode", "request", "free renewal"}

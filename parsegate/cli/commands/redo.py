@@ -74,11 +74,10 @@ def redo_jobs(
         response = call(client, "POST", "/v1/redo", json=request | {"dry_run": True})
         if not as_json:
             _print_quote(response)
-        if response["kept_local"]:
+        if response["kept_local"] and not as_json:
             click.echo(
                 f"Left out {pluralize(response['kept_local'], 'document')} for which local mode was chosen. "
-                "To include such documents, add --upload-local, with job ids or --since.",
-                err=as_json,
+                "To include such documents, add --upload-local, with job ids or --since."
             )
         if not dry_run and response["documents"] and (yes or confirm(_QUESTION)):
             response = call(client, "POST", "/v1/redo", json=request | {"dry_run": False})

@@ -138,7 +138,8 @@ def _retry_all(client: Client, job_ids: Sequence[str], body: Mapping[str, Any], 
     finally:
         if as_json:
             print_json(created)
-    if kept := sum(job.get("is_kept_local", False) for job in created):
+    kept = sum(job.get("is_kept_local", False) for job in created)
+    if kept and not as_json:
         click.echo(
             f"{pluralize(kept, 'job')} will be parsed locally, because local mode was chosen. To buy a document, run "
             "'parsegate jobs retry JOB_ID --upload-local' once its job has ended.",

@@ -56,7 +56,7 @@ class Reason(Enum):
     RETRY_NOT_FREE = auto()
     """This run parses locally, and its unsent job or a retry of its failed one would go to the provider."""
     FAILED_LOCAL_PAGES = auto()
-    """Its result has failed pages, ``--retry-failed`` was given, and no retry of its job can be uploaded."""
+    """Its result has failed pages, ``--retry-failed`` was given, and this run parses locally too."""
     HAS_JOB = auto()
     """Its job is running, has a result to write, or has failed for good."""
     HAS_RESULT = auto()

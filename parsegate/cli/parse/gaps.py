@@ -22,7 +22,7 @@ def fill_gaps(entry: Entry, run: Run, facts: Facts) -> Decision:
         return Decision(Action.COLLECT, Reason.HAS_JOB, latest, result)
     if wants_missing_pages(result, run) and not is_rest_useless:
         return Decision(Action.RETRY, Reason.MISSING_PAGES, latest, result)
-    if _can_reread_failed_pages(entry, run, result, latest):
+    if _can_reread_failed_pages(entry, run, result):
         return Decision(Action.RETRY, Reason.FAILED_LOCAL_PAGES, latest, result)
     return _take_result(entry, facts, result)
 
@@ -41,10 +41,7 @@ def _take_result(entry: Entry, facts: Facts, result: Job) -> Decision:
     return Decision(Action.COLLECT, Reason.HAS_JOB, result)
 
 
-def _can_reread_failed_pages(entry: Entry, run: Run, result: Job, latest: Job) -> bool:
-    """Whether the local parser gets another try at a result's failed pages.
-
-    The retry takes its mode from `latest`, and not from this run. The server retries only pages that it has counted.
-    """
+def _can_reread_failed_pages(entry: Entry, run: Run, result: Job) -> bool:
+    """Whether the local parser gets another try at a result's failed pages. The server retries only counted pages."""
     is_wanted = run.retry_all and result.has_failed_pages and not result.pages_guessed
-    return is_wanted and entry.origin == Origin.LOCAL_PARSER and latest.stays_local
+    return is_wanted and entry.origin == Origin.LOCAL_PARSER

@@ -75,6 +75,7 @@ class Request:
     exclude: str | None = None
     is_local: bool = False
     is_split: bool = False
+    uploads_local: bool = False
 
     @property
     def command(self):
@@ -93,6 +94,8 @@ class Request:
             arguments += ["--tag", "local-only"]
         if self.is_local:
             arguments += ["--mode", "local"]
+        if self.uploads_local:
+            arguments += ["--upload-local"]
         if self.is_split:
             arguments += ["--split"]
         return arguments + exclusion
@@ -404,7 +407,10 @@ class History:
         """Whether the local parser may do. The record can protect more than the user's last tag demands."""
         tagged = recorded(request.output, "SELECT source FROM local_only")
         has_used_tag = any("has_tag=True" in line for line in self.log)
-        return request.is_local or not self.site.has_key or (has_used_tag and (bytes(path),) in tagged)
+        chosen = recorded(request.output, "SELECT source FROM local_choices")
+        has_chosen = has_used_tag or any("is_local=True" in line for line in self.log)
+        is_remembered = (has_used_tag and (bytes(path),) in tagged) or (has_chosen and (bytes(path),) in chosen)
+        return request.is_local or not self.site.has_key or is_remembered
 
     def _check_bills(self):
         sent = self.site.provider_jobs()[self._seen :]

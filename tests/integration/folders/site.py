@@ -27,6 +27,7 @@ from llamaparse.simulator import SimulatorSettings, serve
 from llamaparse.simulator.provider import jobs as provider_jobs
 from llamaparse.simulator.provider.auto_mode import page_tier
 from llamaparse.simulator.provider.job import Job as ProviderJob
+from models.admin.runtime_settings import configure_mode
 from models.admin.tokens import TokenScope
 from models.db.database import database
 from models.db.startup import configure_budget
@@ -134,7 +135,8 @@ class Site:
     def set_key(self, has_key):
         """Without a key, a server is in local mode."""
         self.world.mode = Mode.REAL if has_key else Mode.MOCK
-        self.http.put("/v1/mode", json={"mode": self.world.mode.value}).raise_for_status()
+        configure_mode(self.world.mode, now=self.world.now())
+        self.world.services.flags.invalidate()
 
     def counts_pages(self):
         """Whether a quote counts a PDF's pages. On a busy machine, the first may time out as the parser starts."""
@@ -293,7 +295,7 @@ class Site:
         def on_request(_, method, path, params=None, **named):
             if path == "/v1/documents" and "document_id" not in params and "q" not in params:
                 self.finish_jobs()
-            if path == "/v1/local-only":
+            if path in {"/v1/local-only", "/v1/local-choices"}:
                 write()
 
         for name in ("replace", "unlink", "link"):

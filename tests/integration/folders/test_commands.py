@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from domain.errors import RequestRejected
 from domain.settings import Routing
 from tests.integration.folders.history import Request
 from tests.integration.folders.outputs import read_outputs
@@ -38,7 +39,9 @@ def test_bytes_with_the_tag_are_not_uploaded_until_the_advice_is_followed(histor
     job_ids = re.search(r"'parsegate jobs delete ([^']+)'", outcome.output)[1].split()
     assert site.run("jobs", "delete", "--yes", *job_ids).status == 0
     shutil.rmtree("other", ignore_errors=True)
-    site.run(*COMMANDS[name])
+    site.run(*COMMANDS[name], expected=[RequestRejected])
+    assert uploaded_since(site, before) <= {"b.pdf"}
+    site.run(*COMMANDS["printing" if name == "compare" else name], "--upload-local")
     assert "a.pdf" in uploaded_since(site, before)
 
 

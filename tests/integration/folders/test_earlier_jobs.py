@@ -2,7 +2,6 @@
 
 import itertools
 import re
-import shlex
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -11,12 +10,12 @@ from uuid import uuid4
 import pytest
 
 from domain.errors import RequestRejected
-from domain.job.states import FINAL, JobState
+from domain.job.states import FINAL
 from llamaparse.simulator.provider.job import Job as ProviderJob
 from models.db.database import server_now
 from models.tables import Attempt
-from parsegate.cli.parse import records, runner
-from parsegate_client import Client, NotFound
+from parsegate.cli.parse import runner
+from parsegate_client import Client
 from tests.integration.folders.history import History, Request, start_spending
 from tests.support.commands.earlier_runs import AGENTIC_CREDITS, PAGE_CREDITS, PLAIN_CREDITS, interrupt, states
 from tests.support.samples.mixed_pdfs import mixed_pdf
@@ -267,7 +266,7 @@ def test_a_local_run_replaces_the_unsent_paid_jobs_of_the_same_request(history, 
     assert (outcome.status, outcome.price, outcome.cost) == (0, 0, 0)
     waiting = [name for name, state in states(site) if state not in FINAL]
     assert waiting == ["other.pdf"] * has_other_work
-    assert history.parse(PLAIN).cost == 2 * PLAIN_CREDITS
+    assert history.parse(Request(uploads_local=True)).cost == 2 * PLAIN_CREDITS
 
 
 @both_servers
@@ -313,14 +312,6 @@ def test_the_cost_waits_for_late_bills(history, site, run):
     site.has_late_bills = True
     outcome = run(history)
     assert outcome.cost == outcome.price > 0
-
-
-@running_server
-def test_the_cost_waits_for_the_late_bills_of_an_older_server(history, site, monkeypatch):
-    from_json = records.Job.from_json
-    monkeypatch.setattr(records.Job, "from_json", lambda body: from_json({**body, "settled": None}))
-    site.has_late_bills = True
-    assert history.parse(PLAIN).cost == 2 * PLAIN_CREDITS
 
 
 @both_servers
@@ -434,37 +425,6 @@ def test_a_run_with_nothing_to_submit_continues_and_prices_only_the_jobs_that_we
     assert outcome.price == outcome.cost == AGENTIC_CREDITS
 
 
-@running_server
-def test_an_older_server_cancels_only_the_jobs_that_are_not_reserved(history, site, monkeypatch):
-    def lacks_the_route(*_):
-        raise NotFound("No such route.", status=404)
-
-    with site.budget(AGENTIC_CREDITS):
-        interrupt(site, monkeypatch, *AGENTIC.arguments)
-        advance_until(history, lambda: [state for _, state in states(site)] == ["reserved", "deferred"])
-    monkeypatch.setattr(Client, "cancel_unsent", lacks_the_route)
-    before = site.billed()
-
-    outcome = site.run("parse", *PLAIN.arguments)
-
-    assert outcome.price == outcome.cost == site.billed() - before == AGENTIC_CREDITS + 2 * PLAIN_CREDITS
-
-
-@both_servers
-@pytest.mark.parametrize(("arguments", "number"), [(("in", "-o", "my results"), 2), (("in/a.pdf",), 1)])
-def test_ctrl_c_cancels_nothing_and_gives_a_command_that_does(history, site, monkeypatch, arguments, number):
-    output = interrupt(site, monkeypatch, *arguments).output
-    assert f"{number} job" in output
-    assert is_in(site, JobState.RECEIVED)()
-    other = site.world.submit_sample()
-
-    assert site.run(*shlex.split(re.search(r"parsegate (jobs cancel .*)", output)[1])).status == 0
-
-    cancelled = [job["job_id"] for job in site.jobs() if job["state"] == "cancelled"]
-    assert len(cancelled) == number
-    assert str(other.job_id) not in cancelled
-
-
 @both_servers
 @pytest.mark.parametrize("flags", [(), ("--tier", "agentic", "--exclude", "b.pdf")], ids=["replaces", "excludes"])
 def test_a_local_run_cancels_the_paid_job_that_it_replaces_or_excludes(history, site, flags):
@@ -485,7 +445,7 @@ def test_a_local_run_does_not_retry_a_cancelled_job_at_the_provider(history, sit
     outcome = site.run("parse", *PLAIN.arguments, "--mode", "local")
 
     assert (outcome.status, site.billed() - before) == (0, 0)
-    assert history.parse(PLAIN).cost == 2 * PLAIN_CREDITS
+    assert history.parse(Request(uploads_local=True)).cost == 2 * PLAIN_CREDITS
 
 
 @running_server

@@ -111,7 +111,7 @@ def test_its_copy_named_txt_is_not_called_free(site, content):
 
 
 def test_it_is_not_called_free_in_the_mode_real(site):
-    assert site.run("parse", "in", "-o", "out", "--dry-run", "--mode", "real", "--routing", "auto").price > 0
+    assert site.run("parse", "in/a.mbox", "-o", "out", "--dry-run", "--mode", "real", "--routing", "auto").price > 0
 
 
 def test_a_new_output_folder_withdraws_the_waiting_job_for_its_source(site, monkeypatch):
@@ -123,7 +123,7 @@ def test_a_new_output_folder_withdraws_the_waiting_job_for_its_source(site, monk
 
 def test_a_plain_run_does_not_retry_a_job_with_the_mode_real(site):
     with site.budget(0):
-        site.run("parse", "in", "-o", "out", "--mode", "real")
+        site.run("parse", "in/a.mbox", "-o", "out", "--mode", "real")
         site.http.post(f"/v1/documents/{site.jobs()[0]['job_id']}/cancel").raise_for_status()
     run_for_free(site, "parse", "in", "-o", "out")
 
@@ -131,8 +131,8 @@ def test_a_plain_run_does_not_retry_a_job_with_the_mode_real(site):
 def test_the_mode_real_sends_a_file_that_was_refused(site):
     Path("in/a.mbox").write_bytes(b"MIME-Version: 1.0\nContent-Type: application/pkcs7-mime\n\n" + BASE64)
     assert site.run("parse", "in", "-o", "out").status == 1
-    assert site.run("parse", "in", "-o", "out", "--mode", "real").status == 1
-    assert site.run("parse", "in", "-o", "out", "--mode", "real", "--retry-failed").cost > 0
+    assert site.run("parse", "in/a.mbox", "-o", "out", "--mode", "real").status == 1
+    assert site.run("parse", "in/a.mbox", "-o", "out", "--mode", "real", "--retry-failed").cost > 0
 
 
 def test_a_request_for_forms_does_not_fail_it(site):

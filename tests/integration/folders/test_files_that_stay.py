@@ -9,6 +9,7 @@ import pytest
 
 from domain.errors import RequestRejected
 from models.admin.tokens import TokenScope, create_token
+from parsegate.cli import local_mode
 from parsegate.cli.parse import server
 from tests.support.samples.mixed_pdfs import mixed_pdf
 
@@ -80,7 +81,7 @@ def test_a_file_of_the_same_name_in_another_folder_is_not_local_only(history, si
 
 
 def test_every_file_is_looked_up_although_one_request_takes_only_some(history, site, monkeypatch):
-    monkeypatch.setattr(server, "MAX_LOOKUP_VALUES", 2)
+    monkeypatch.setattr(local_mode, "MAX_LOOKUP_VALUES", 2)
     write(*(f"in/{number}.pdf" for number in range(5)))
     site.run("parse", "in", "-o", "out", *TAG)
     assert uploads(site, "parse", "in", "-o", "other") == []
@@ -140,7 +141,7 @@ def test_an_edited_file_stays_local_if_its_earlier_version_was_tagged_through_th
     digest = hashlib.sha256(Path("in/a.pdf").read_bytes()).hexdigest()
     site.http.post("/v1/local-only", json={"sha256": [digest]}).raise_for_status()
     write("in/a.pdf", "in/b.pdf")
-    assert uploads(site, "parse", "in", "-o", "out") == ["b.pdf"]
+    assert uploads(site, "parse", "in", "-o", "out", "--upload-local") == ["b.pdf"]
 
 
 def test_a_tag_from_the_server_reaches_the_earlier_job_of_an_output_folder(history, site):
@@ -154,20 +155,16 @@ def test_a_tag_from_the_server_reaches_the_earlier_job_of_an_output_folder(histo
     assert tags(site) == [["local-only"]] * 2
 
 
-def test_a_waiting_job_is_cancelled_if_the_server_is_too_old_to_tag_it(history, site, monkeypatch):
+def test_a_waiting_job_is_cancelled_if_the_token_may_not_tag_it(history, site, monkeypatch):
     write("first.pdf", "in/a.pdf")
     site.run("parse", "first.pdf", "-o", "first", "--tier", "agentic")
     history.delete_at_server()
     with site.budget(0):
         site.run("parse", "in", "-o", "out")
         write("in/b.pdf")
-        current = server.Server
-        monkeypatch.setattr(current, "_post_in_batches", lambda *_, **__: None)
-        monkeypatch.setattr(
-            server, "Server", lambda *values, **named: current(*values, **named | {"enforces_local_only": False})
-        )
+        monkeypatch.setattr(server.Server, "tag_local_only", lambda *_: [])
         outcome = site.run("parse", "in", "-o", "out", *TAG)
-    [job] = site.jobs()
+    [job] = (job for job in site.jobs() if not job["tags"])
     assert (outcome.status, job["state"]) == (1, "cancelled")
     assert f"parsegate jobs delete {job['job_id']}" in outcome.output
 

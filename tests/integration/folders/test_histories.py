@@ -24,7 +24,7 @@ def ignore_the_files_name(patch):
 
 
 def let_the_local_parser_replace_paid_results(patch):
-    patch.setattr(jobs, "has_paid_files", lambda *_: False)
+    patch.setattr(jobs, "find_paid_results", lambda *_: [])
 
 
 def set_nothing_aside(patch):

@@ -14,6 +14,7 @@ from domain.job.local_version import LOCAL_VERSION
 from models.tables import Job
 from parsegate_local.pool import ParserPool
 from tests.integration.folders.history import History
+from tests.support.commands.earlier_runs import REDO_ALL
 from tests.support.samples.local_parsing import scan
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.samples.scans import encoded, scanned_pdf
@@ -102,7 +103,7 @@ def test_a_routed_pdf_keeps_its_prose_and_its_failed_page_is_read_again_on_reque
     assert (written()["warnings"], len(written()["pages"]), was_uploaded(site)) == ([], 2, False)
 
 
-def test_failed_pages_of_a_keyless_result_are_not_retried_after_a_key_was_added(site):
+def test_failed_pages_of_a_keyless_result_are_retried_locally_after_a_key_was_added(site):
     site.set_key(False)
     with killed_on(2):
         site.run(*PARSE)
@@ -110,7 +111,7 @@ def test_failed_pages_of_a_keyless_result_are_not_retried_after_a_key_was_added(
 
     assert site.run(*PARSE, *LOCAL, RETRY).status == 0
 
-    assert (len(site.jobs()), was_uploaded(site)) == (1, False)
+    assert (len(site.jobs()), was_uploaded(site)) == (2, False)
 
 
 def test_a_keyless_job_that_failed_is_not_uploaded_by_a_local_run_after_a_key_was_added(site):
@@ -127,7 +128,7 @@ def test_a_keyless_job_that_failed_is_not_uploaded_by_a_local_run_after_a_key_wa
 def test_a_cancelled_redo_is_not_retried_for_the_failed_pages_of_a_local_job(site):
     with killed_on(2):
         site.run(*PARSE, *LOCAL)
-    [redo] = site.http.post("/v1/redo", json={"provenance": "mock"}).raise_for_status().json()["jobs"]
+    [redo] = site.http.post("/v1/redo", json=REDO_ALL).raise_for_status().json()["jobs"]
     site.http.post(f"/v1/documents/{redo['job_id']}/cancel").raise_for_status()
 
     site.run(*PARSE, *LOCAL, RETRY)

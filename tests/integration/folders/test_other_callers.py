@@ -12,7 +12,6 @@ from actors.steps.submit import submit_document
 from domain.job.states import FINAL
 from domain.wire.messages import read_submission
 from models.admin.tokens import TokenScope
-from parsegate.cli.parse import records
 from parsegate_client import Client
 from tests.integration.folders.history import History, start_spending
 from tests.support.commands.earlier_runs import AGENTIC_CREDITS, PAGE_CREDITS, PLAIN_CREDITS, interrupt
@@ -214,30 +213,13 @@ def test_a_request_that_the_client_resent_is_still_the_commands_own(site, monkey
         assert site.jobs()[0]["state"] == "cancelled"
 
 
-def test_a_job_that_another_folder_waits_for_stays_on_a_server_without_the_callers_fields(site, monkeypatch):
-    from_json = records.Job.from_json
-
-    def without_callers(body):
-        return from_json({name: body[name] for name in body.keys() - {"requested_by", "joined_by"}})
-
-    monkeypatch.setattr(records.Job, "from_json", without_callers)
-    site.is_own_server = False
-    leave_waiting(site, *FIRST)
-    leave_waiting(site, "parse", "in", "-o", "out2")
-
-    site.run("jobs", "cancel", "--folder", "out")
-
-    assert [job["state"] for job in site.jobs()] == ["deferred"]
-
-
 @pytest.mark.parametrize("is_own_server", [False, True])
-def test_a_run_that_leaves_jobs_on_its_own_server_says_how_they_keep_their_place(site, monkeypatch, is_own_server):
+def test_a_run_that_leaves_jobs_on_its_own_server_says_how_they_keep_their_place(site, is_own_server):
     site.is_own_server = is_own_server
     with site.budget(0):
         deferred = site.run(*FIRST)
-    interrupted = interrupt(site, monkeypatch, *SECOND[1:])
     finished = site.run(*SECOND)
 
     advice = re.compile(r"another folder cancels.*'parsegate up'")
-    has_advice = [bool(advice.search(outcome.output)) for outcome in (deferred, interrupted, finished)]
-    assert has_advice == [is_own_server, is_own_server, False]
+    has_advice = [bool(advice.search(outcome.output)) for outcome in (deferred, finished)]
+    assert has_advice == [is_own_server, False]

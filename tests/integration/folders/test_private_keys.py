@@ -49,7 +49,7 @@ def test_a_quote_lists_the_key_as_left_out(site):
 
 
 def test_a_named_key_is_parsed_after_a_warning_and_its_result_stays(site):
-    before_quote, _ = site.run("parse", "in", KEY, "-o", "out").output.split("Quote:")
+    before_quote, _ = site.run("parse", "in", KEY, "-o", "out").output.split("Quote:", 1)
     assert f"warning   {KEY}" in before_quote
     assert uploads(site, "parse", "in", "-o", "out") == []
     assert Path("out/key.md").exists()
@@ -62,9 +62,10 @@ def test_other_commands_warn_of_a_named_key_first(site, command):
 
 @pytest.mark.parametrize("history", ["own server", "running server"], indirect=True)
 @pytest.mark.parametrize("is_only_file", [False, True])
-def test_the_unsent_job_of_a_key_is_withdrawn(site, is_only_file):
+def test_the_unsent_job_of_a_key_is_withdrawn(site, monkeypatch, is_only_file):
+    monkeypatch.setenv("PARSEGATE_DAILY_BUDGET_USD", "unlimited")
     with site.budget(0):
-        site.run("parse", KEY, "-o", "out")
+        site.run("parse", KEY, "-o", "out", "--mode", "real")
     if is_only_file:
         Path("in/a.pdf").unlink()
         with pytest.raises(RequestRejected):
@@ -82,7 +83,7 @@ def test_a_redo_skips_a_key_but_not_a_guide_that_shows_one(site):
     Path("in/id_rsa").write_text(pem())
     Path("in/guide.txt").write_text(f"A key looks like this:\n\n{pem()}")
     site.run("parse", KEY, "in/id_rsa", "in/guide.txt", "-o", "out", "--mode", "local")
-    redo = json.loads(site.run("jobs", "redo", "--provenance", "local", "--dry-run", "--json").output)
+    redo = json.loads(site.run("jobs", "redo", "--upload-local", "--since", "1d", "--dry-run", "--json").output)
     assert [file["filename"] for file in redo["files"]] == ["guide.txt"]
 
 

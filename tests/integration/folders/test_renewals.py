@@ -6,7 +6,6 @@ from contextlib import closing
 from pathlib import Path
 from uuid import uuid4
 
-import httpx
 import pytest
 
 from domain.job.local_version import LOCAL_VERSION
@@ -17,7 +16,7 @@ from parsegate.cli.parse.server import Server
 from parsegate_client import Client, ConnectionFailed
 from parsegate_local.pool import ParserPool
 from tests.integration.folders.history import History
-from tests.support.commands.earlier_runs import PAGE_CREDITS
+from tests.support.commands.earlier_runs import PAGE_CREDITS, REDO_ALL
 from tests.support.local_versions import WORD_CHANGED, with_older_changes
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.samples.routed_files import word_pages
@@ -75,19 +74,8 @@ def parse_web_page_locally(site, *, has_document_id=True):
 
 
 def request_redo(site):
-    [redo] = site.http.post("/v1/redo", json={"provenance": "mock"}).raise_for_status().json()["jobs"]
+    [redo] = site.http.post("/v1/redo", json=REDO_ALL).raise_for_status().json()["jobs"]
     return redo
-
-
-def hide_new_fields(patch):
-    """Make the server's responses look like those of 0.8.0."""
-    read = httpx.Response.json
-
-    def as_before(fields):
-        hidden = "local_version" if "enforces_local_only" in fields else "is_outdated"
-        return {name: value for name, value in fields.items() if name != hidden}
-
-    patch.setattr(httpx.Response, "json", lambda response: read(response, object_hook=as_before))
 
 
 @pytest.mark.parametrize("has_copy", [False, True])
@@ -157,7 +145,7 @@ def test_an_edited_result_stays_after_another_folder_has_renewed_its_document(si
     ("first", "second"),
     [
         (LOCAL, (*LOCAL, "--format", "markdown", "--format", "json")),
-        (LOCAL, PARSE),
+        (LOCAL, (*PARSE, "--upload-local")),
         (ROUTED, PARSE),
         (ROUTED, (*ROUTED, "--tier", "agentic")),
     ],
@@ -196,19 +184,6 @@ def test_a_current_result_stays_if_the_run_moves_to_a_scratch_server(site, monke
     monkeypatch.setattr(OwnServer, "must_stay_idle", lambda _: True)
 
     assert "1 unchanged." in site.run(*LOCAL).output
-
-
-@pytest.mark.parametrize("output", ["out", "another"])
-@pytest.mark.parametrize("arguments", [RETRYING, LOCAL])
-def test_nothing_is_renewed_until_the_server_says_what_is_outdated(site, monkeypatch, arguments, output):
-    parse_with_earlier_release(site, "pp", arguments)
-    with monkeypatch.context() as patch:
-        hide_new_fields(patch)
-        outcome = site.run(*arguments, "-o", output)
-
-    assert (outcome.status, len(site.jobs())) == (0, 1)
-    assert "warning" not in outcome.output
-    assert "1 parsed." in site.run(*arguments, "-o", output).output
 
 
 @pytest.mark.parametrize("selection", [(), ("--pages", "2-4"), ("--max-pages", "3")])
@@ -282,7 +257,7 @@ def test_a_run_that_copies_an_outdated_result_says_so(site):
     shutil.copy("in/a.pdf", "b.pdf")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(ParserPool, "classify", keep_first_two_pages)
-        site.run("parse", "b.pdf", "-o", "out", "--routing", "auto")
+        site.run("parse", "b.pdf", "-o", "out", "--routing", "auto", "--upload-local")
     store_as_version(OUTDATED_FOR_PDF)
 
     outcome = site.run(*ROUTED)

@@ -31,7 +31,8 @@ def test_the_quote_of_a_redo_covers_a_file_that_an_earlier_release_estimated(sit
     with priced_as_ordinary_text():
         run(site, submit(site, mail(attachment=PICTURE * 10), "a.txt", mode=Mode.MOCK.value))
 
-    redo = site.http.post("/v1/redo", json={"provenance": "mock"}).raise_for_status().json()
+    request = {"provenance": "mock", "upload_local": True, "since": "1d"}
+    redo = site.http.post("/v1/redo", json=request).raise_for_status().json()
     run(site, redo["jobs"][0]["job_id"])
 
     assert 0 < billed(site) <= redo["credits"]

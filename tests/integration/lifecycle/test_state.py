@@ -304,10 +304,10 @@ def test_the_sweep_uses_the_partial_index(state: str) -> None:
 
 def test_mode_override_lasts_until_setting_changes(state: str) -> None:
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.REAL
-    runtime_settings.set_mode(Mode.MOCK, Mode.REAL, initiator="ann", now=NOW)
-    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK
+    runtime_settings.set_mode(Mode.HYBRID, Mode.REAL, initiator="ann", now=NOW)
+    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.HYBRID
     assert "ann" in runtime_settings.effective_mode(Mode.REAL).source
-    assert runtime_settings.effective_mode(Mode.HYBRID).mode is Mode.HYBRID
+    assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.MOCK
 
 
 def test_mode_override_is_relative_to_worker_settings(state: str) -> None:
@@ -319,8 +319,9 @@ def test_mode_override_is_relative_to_worker_settings(state: str) -> None:
     assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.MOCK
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK, "a worker that starts again changes nothing"
-    runtime_settings.configure_mode(Mode.HYBRID, now=NOW, is_explicit=True)
-    assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.HYBRID
+    runtime_settings.set_mode(Mode.HYBRID, Mode.REAL, initiator="ann", now=NOW)
+    runtime_settings.configure_mode(Mode.MOCK, now=NOW, is_explicit=True)
+    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.REAL, "a switch that was undone stays so"
 

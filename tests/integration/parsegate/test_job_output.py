@@ -56,7 +56,7 @@ def test_usage_has_labels_in_its_table_and_codes_in_json(site, local_jobs):
 
 
 def test_a_redo_of_local_results_leaves_out_routed_ones(site, local_jobs):
-    quote = json.loads(command(site, "jobs", "redo", "--provenance", "local", "--dry-run", "--json").stdout)
+    quote = json.loads(command(site, "jobs", "redo", "--upload-local", "--since", "1d", "--dry-run", "--json").stdout)
 
     expected = {local_jobs[label]["document_id"] for label in ("local mode", "fallback")}
     assert {file["document_id"] for file in quote["files"]} == expected

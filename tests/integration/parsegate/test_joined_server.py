@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from parsegate.cli.parse.joined_server import LACKS_ROUTING, STAYS_LOCAL
+from parsegate.cli.local_mode import STAYS_LOCAL
+from parsegate.cli.parse.joined_server import LACKS_ROUTING
 from tests.support.commands.parse import at_noon, jobs_created, parse, pdf, real, run
 from tests.support.system.processes import Program
 
@@ -47,37 +48,27 @@ def test_local_settings_upload_nothing_beside_a_paid_server(simulator, start_ser
     assert (Path("first/a.md").exists(), jobs_created(simulator)) == (True, 0)
 
 
-def test_a_switch_that_a_start_in_local_mode_would_end_does_not_count(simulator, start_server):
-    start_server({})
-    run({}, "mode", "set", "hybrid").check_returncode()
-
-    assert STAYS_LOCAL in parse("a.pdf", environment=LOCAL)
-    assert jobs_created(simulator) == 0
-
-
-def test_a_server_with_the_same_local_settings_is_followed_also_after_a_switch(simulator, start_server):
+def test_local_settings_beat_a_switch_and_repeat_a_document_id(simulator, start_server):
     start_server(LOCAL)
     parse("a.pdf", "--document-id", "a")
 
     assert STAYS_LOCAL not in parse("a.pdf", "--document-id", "a", environment=LOCAL)
     run({}, "mode", "set", "real").check_returncode()
-    assert STAYS_LOCAL not in parse("a.pdf", environment=LOCAL)
-    assert jobs_created(simulator) == 1
+    assert STAYS_LOCAL in parse("a.pdf", "--document-id", "a", environment=LOCAL)
+    assert jobs_created(simulator) == 0
 
 
-def test_a_flag_or_a_named_server_decides_the_mode(simulator, start_server):
+def test_local_settings_hold_on_a_named_server_and_only_a_flag_overrides_them(simulator, start_server):
     url = start_server({})
     token = Path("parsegate-data/admin-token").read_text().strip()
-    own = LOCAL | ROUTING | {BUDGET: "1"}
     pdf("b.pdf")
     pdf("c.pdf")
 
     parse("a.pdf", "--mode", "real", environment=LOCAL)
-    by_url = parse("b.pdf", environment=own | {"PARSEGATE_URL": url})
-    by_token = parse("c.pdf", environment=own | {"PARSEGATE_TOKEN": token})
+    parse("b.pdf", environment=LOCAL | {"PARSEGATE_URL": url})
+    parse("c.pdf", environment=LOCAL | {"PARSEGATE_TOKEN": token})
 
-    assert jobs_created(simulator) == 3
-    assert "PARSEGATE_" not in by_url + by_token
+    assert jobs_created(simulator) == 1
 
 
 @pytest.mark.parametrize("server_budget", ["10", "unlimited"])

@@ -237,9 +237,9 @@ def test_a_retry_for_missing_pages_buys_only_those_and_keeps_the_version_of_the_
     assert (renewed["local_version"], is_wrong(site, old), asked) == (LOCAL_VERSION, False, ["3", "4", "2"])
 
 
-@pytest.mark.parametrize(("tags", "provenance", "credits"), [([], "real", 2), (["local-only"], "mock", 0)])
+@pytest.mark.parametrize("tags", [[], ["local-only"]])
 @with_older_changes
-def test_the_retry_of_a_local_mode_result_follows_the_mode_unless_it_is_local_only(site, tags, provenance, credits):
+def test_a_local_mode_result_is_renewed_locally(site, tags):
     site.world.mode = Mode.MOCK
     old = run(site, submit(site, 2))["job_id"]
     Job.update(local_version=PDF_CHANGED, tags=tags).execute()
@@ -247,7 +247,7 @@ def test_the_retry_of_a_local_mode_result_follows_the_mode_unless_it_is_local_on
 
     job = run(site, retry(site, old))
 
-    assert (job["provenance"], job["credits"]) == (provenance, credits)
+    assert (job["provenance"], job["credits"]) == ("mock", 0)
 
 
 @with_older_changes

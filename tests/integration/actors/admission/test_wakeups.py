@@ -87,6 +87,7 @@ def test_switch_to_local_mode_starts_deferred_jobs_despite_a_cached_mode(world: 
     world.services = replace(world.services, flags=flags, mode=lambda: flags().mode(Mode.REAL).mode)
     _, late = enqueue_and_admit(world, 2)
     assert late.state == JobState.DEFERRED
+    new = world.submit_sample() if first_pass == "new job" else None
 
     set_mode(Mode.MOCK, Mode.REAL, initiator="me", now=world.now())
     queue.wake_next(world.now())
@@ -95,7 +96,7 @@ def test_switch_to_local_mode_starts_deferred_jobs_despite_a_cached_mode(world: 
     elif first_pass == "review":
         check_budget(world.services, get_snapshot(late.job_id))
     else:
-        check_budget(world.services, get_snapshot(world.submit_sample().job_id))
+        check_budget(world.services, get_snapshot(new.job_id))
 
     assert records.get_job(late.job_id).state == JobState.RESERVED
 

@@ -70,7 +70,7 @@ def test_batch_creates_one_job_per_document(gateway: Gateway) -> None:
         ({"documents": [URLS[0], 7]}, 422, "documents[1]"),
         ({"documents": [{"source_url": URLS[0], "tier": "gold"}]}, 422, "documents[0]"),
         ({"documents": [{"source_url": URLS[0], "tenant": "other"}]}, 403, "/problems/foreign_tenant"),
-        ({"documents": URLS, "mode": "mock"}, 403, "/problems/mode_not_allowed"),
+        ({"documents": URLS, "mode": "real"}, 403, "/problems/mode_not_allowed"),
         ({"documents": URLS, "options": {"agentic_options": {"custom_prompt": "p" * 70_000}}}, 422, "65,536"),
         ({"documents": URLS, "options": {"page_ranges": {"target_pages": "1," * 2048 + "9"}}}, 422, "4,096"),
         ([], 422, "object"),

@@ -197,7 +197,8 @@ def test_retry_and_redo_keep_ids_and_metadata_and_deletion_erases_the_metadata(g
     http.post(f"{path}/cancel").raise_for_status()
     retry = http.post(f"{path}/retry")
     run(world, retry)
-    [redo] = http.post("/v1/redo", json={"provenance": "mock"}).raise_for_status().json()["jobs"]
+    request = {"provenance": "mock", "upload_local": True, "job_ids": [retry.json()["job_id"]]}
+    [redo] = http.post("/v1/redo", json=request).raise_for_status().json()["jobs"]
     for job in (retry.json(), redo):
         assert job["document_id"] == DOCUMENT
         assert own_fields(http.get(f"/v1/documents/{job['job_id']}").json()) == OWN

@@ -584,6 +584,8 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "parsed_path": None,
         "parsed_sha256": None,
         "mode": None,
+        "is_kept_local": False,
+        "documents_only": False,
         "reused_from": None,
         "copied_from": [],
         "redoes": None,

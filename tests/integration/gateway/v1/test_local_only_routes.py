@@ -63,7 +63,7 @@ def test_search_names_the_newest_job_of_each_tagged_document_until_it_is_deleted
     newest = retry(site, cancel(site, post(site, tags=TAG, document_id="own")))
 
     found = site.http.post("/v1/local-only/search", json={"sha256": [DIGEST]}, headers=token(site, TokenScope.READ))
-    assert found.json() == {"documents": [{"sha256": DIGEST, "document_id": "own", "job_id": newest}]}
+    assert found.json()["documents"] == [{"sha256": DIGEST, "document_id": "own", "job_id": newest}]
     site.http.delete(f"/v1/documents/{newest}").raise_for_status()
     assert search(site) == set()
     assert tag(site, document_ids=["own"]) == {}
@@ -180,4 +180,4 @@ def test_the_audit_log_has_one_entry_for_each_document_that_got_the_tag_later(si
 def test_invalid_requests_are_refused(site, path):
     bodies = [[], {"sha256": DIGEST}, {"sha256": ["abc"]}, {"sha256": [DIGEST] * 1001}, {"sha": [DIGEST]}]
     assert [site.http.post(path, json=body).status_code for body in bodies] == [422] * len(bodies)
-    assert site.http.post(path, json={"sha256": [f"{n:064x}" for n in range(1000)]}).json() == {"documents": []}
+    assert site.http.post(path, json={"sha256": [f"{n:064x}" for n in range(1000)]}).json()["documents"] == []

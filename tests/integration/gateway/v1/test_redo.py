@@ -82,6 +82,7 @@ def test_a_dry_run_is_a_quote(gateway: Gateway, publisher: RecordingPublisher) -
     assert [file["filename"] for file in quote.pop("files")] == ["note.txt"] * 3
     assert quote == {
         "documents": 3,
+        "kept_local": 0,
         "more": False,
         "pages": 6,
         "pages_guessed": False,
@@ -168,10 +169,10 @@ def test_redo_requires_api_key(tmp_path: Path) -> None:
         assert "LLAMA_CLOUD_API_KEY" in redo(gateway).json()["detail"]
 
 
-def test_only_admins_can_set_mode_per_job(gateway: Gateway) -> None:
-    refused = submit_document(gateway, mode="mock")
+def test_only_admins_can_set_another_mode_than_local(gateway: Gateway) -> None:
+    refused = submit_document(gateway, mode="real")
     assert (refused.status_code, refused.json()["type"]) == (403, "/problems/mode_not_allowed")
-    answer = submit_document(gateway, TokenScope.ADMIN, mode="mock")
+    answer = submit_document(gateway, mode="mock")
     assert answer.status_code == 202
     assert get_job(UUID(answer.json()["job_id"])).mode == "mock"
     assert submit_document(gateway, TokenScope.ADMIN, mode="fast").status_code == 422

@@ -41,7 +41,7 @@ def test_other_queues_refuse_a_body_without_an_envelope(queue):
     [
         ({"document_id": None}, "document_id"),
         ({"source": None}, "source"),
-        ({"mode": "mock"}, "mode"),
+        ({"mode": "real"}, "mode"),
         ({"max_pages": 2}, "max_pages"),
         ({"job_id": "11111111-2222-4333-8444-555555555555"}, "job_id"),
         ({"actor_name": "start_parse"}, "actor_name"),

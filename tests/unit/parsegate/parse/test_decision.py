@@ -14,9 +14,7 @@ from parsegate.cli.parse.facts import Facts, Run
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
 
-LIVE = Run(
-    Origin.PROVIDER, local_version=LOCAL_VERSION, is_local_only=False, server_mode=Mode.MOCK, enforces_local_only=True
-)
+LIVE = Run(Origin.PROVIDER, local_version=LOCAL_VERSION, is_local_only=False, server_mode=Mode.MOCK)
 SIMULATED = replace(LIVE, origin=Origin.SIMULATOR, local_version=FIRST_LOCAL_VERSION)
 LOCAL = replace(LIVE, origin=Origin.LOCAL_PARSER, verifies_pages=True)
 RETRY_ALL = replace(LIVE, retry_all=True)
@@ -92,6 +90,12 @@ WOULD_LOSE = Decision(Action.REFUSE, Reason.WOULD_LOSE_PAID_RESULT)
 
 CASES = {
     "new input": (NEW, LIVE, unwritten(), submit(Reason.NO_JOB)),
+    "some pages of a whole paid result": (
+        NEW,
+        LIVE,
+        unwritten(would_lose_pages=True),
+        Decision(Action.REFUSE, Reason.WOULD_LOSE_PAID_PAGES),
+    ),
     "written result": (recorded(PAID), LIVE, written(PAID), keep()),
     "deleted output": (recorded(PAID), LIVE, unwritten(PAID), collect(PAID)),
     "running job": (recorded(RUNNING), LIVE, unwritten(RUNNING), collect(RUNNING)),
@@ -227,7 +231,7 @@ CASES = {
         recorded(KEYLESS_WITH_FAILED_PAGE),
         replace(LOCAL, retry_all=True),
         written(KEYLESS_WITH_FAILED_PAGE),
-        keep(KEYLESS_WITH_FAILED_PAGE),
+        Decision(Action.RETRY, Reason.FAILED_LOCAL_PAGES, KEYLESS_WITH_FAILED_PAGE, KEYLESS_WITH_FAILED_PAGE),
     ),
     "local run, failed keyless job": (
         recorded(BROKEN, origin=Origin.LOCAL_PARSER),
@@ -239,7 +243,7 @@ CASES = {
         recorded(BROKEN, origin=Origin.LOCAL_PARSER),
         replace(LOCAL, retry_all=True, server_mode=Mode.REAL),
         unwritten(BROKEN),
-        submit(Reason.RETRY_NOT_FREE),
+        Decision(Action.RETRY, Reason.FAILED, BROKEN),
     ),
     "local run, renewal that may be billed": (
         recorded(OLD_ROUTED),
@@ -413,7 +417,8 @@ def test_an_outdated_job_that_its_key_brought_back_is_judged_by_its_renewal(rene
 @pytest.mark.parametrize(("has_document_id", "action"), [(False, Action.SUBMIT), (True, Action.REFUSE)])
 def test_a_local_run_does_not_retry_a_paid_job_that_its_key_brought_back(has_document_id, action):
     run = replace(LOCAL, server_mode=Mode.REAL, has_document_id=has_document_id)
-    assert decide_for_earlier_job(CANCELLED, NEW, run, unwritten(CANCELLED)) == Decision(action, Reason.RETRY_NOT_FREE)
+    redo = replace(CANCELLED, mode=Mode.REAL)
+    assert decide_for_earlier_job(redo, NEW, run, unwritten(redo)) == Decision(action, Reason.RETRY_NOT_FREE)
 
 
 def test_a_routed_job_that_its_key_brought_back_serves_only_a_routed_run():
