@@ -5,7 +5,7 @@
 #   docker compose up --detach --wait
 #   docker compose exec gateway parsegate token create --name uploads --scope submit
 #
-# With the simulator instead of the real provider (see .env.example for the settings):
+# With the simulator instead of the real provider, once the last lines of .env are uncommented:
 #
 #   docker compose --profile simulator up --detach --wait
 #
@@ -57,6 +57,9 @@ x-parsegate: &parsegate
       condition: service_healthy
     migrate:
       condition: service_completed_successfully
+    simulator: # only with its profile, so that nothing starts if the simulator's check fails
+      condition: service_started
+      required: false
 
 services:
   migrate:
@@ -117,13 +120,35 @@ services:
     env_file: [] # the simulator needs no secrets
     environment: {}
     volumes: []
-    depends_on: {}
+    depends_on:
+      check-that-LLAMA_CLOUD_BASE_URL-names-the-simulator:
+        condition: service_completed_successfully
     healthcheck:
       test: ["CMD", "python", "-c", "import urllib.request as r; r.build_opener(r.ProxyHandler({})).open('http://127.0.0.1:9009/_sim/stats', timeout=3)"]
       interval: 10s
       timeout: 5s
       start_period: 10s
       retries: 3
+
+  # With the profile alone, documents would go to the provider. Of a failed service, `up` prints only the name.
+  check-that-LLAMA_CLOUD_BASE_URL-names-the-simulator:
+    image: postgres:15 # for its shell; an image that is built here would need a lowercase service name
+    profiles: ["simulator"]
+    logging: *logging
+    env_file: .env # as for the worker, which does not see the variables of your shell
+    network_mode: none
+    user: nobody
+    tmpfs: [/var/lib/postgresql/data] # instead of the image's volume
+    entrypoint:
+      - sh
+      - -c
+      - |
+        case "$${LLAMA_CLOUD_BASE_URL:-$$LLAMAPARSE_BASE_URL}" in
+          http://simulator:9009 | http://simulator:9009/) exit 0 ;;
+        esac
+        echo "Documents would not go to the simulator. Uncomment the last lines of .env, which set" \
+          "LLAMA_CLOUD_BASE_URL=http://simulator:9009. To use the provider, leave out --profile simulator." >&2
+        exit 1
 
   rabbitmq:
     image: rabbitmq:4.2-management # before you change this, see "Upgrade RabbitMQ" in docs/upgrade.md

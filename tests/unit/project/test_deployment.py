@@ -57,6 +57,7 @@ def _documented_commands() -> list[list[str]]:
 
 USUAL_PORTS = {"rabbitmq": {"15672", "15692"}, "prometheus": {"9090"}, "grafana": {"3000"}}
 """Where images listen that are not ours."""
+SIMULATOR_CHECK = "check-that-LLAMA_CLOUD_BASE_URL-names-the-simulator"
 UNITS = sorted((ROOT / "deploy" / "systemd").glob("*.service"))
 KNOWN = {name for field in Settings.model_fields for name in setting_names(field)}
 
@@ -181,7 +182,7 @@ def test_compose_references_and_ports_are_consistent() -> None:
         for volume in service.get("volumes", []):
             source = volume.split(":")[0]
             assert (ROOT / source).exists() if source.startswith(".") else source in compose["volumes"], volume
-        if name != "migrate":
+        if name not in ("migrate", SIMULATOR_CHECK):
             assert "healthcheck" in service, name
             # Published, and asked for its health, where it listens.
             inside = [port.rpartition(":")[2] for port in service.get("ports", [])]
@@ -192,6 +193,35 @@ def test_compose_references_and_ports_are_consistent() -> None:
         [target] = job["static_configs"][0]["targets"]
         service, port = target.split(":")
         assert port in {*map(str, services[service].get("command", [])), *USUAL_PORTS.get(service, ())}, target
+
+
+def test_only_the_simulator_profile_makes_the_services_wait_for_the_check_of_the_address() -> None:
+    services = yaml.safe_load(COMPOSE)["services"]
+    assert services[SIMULATOR_CHECK]["profiles"] == services["simulator"]["profiles"]
+    assert services[SIMULATOR_CHECK]["env_file"] == services["worker"]["env_file"]
+    assert services["simulator"]["depends_on"] == {SIMULATOR_CHECK: {"condition": "service_completed_successfully"}}
+    for name in ("gateway", "worker", "clock"):
+        assert services[name]["depends_on"]["simulator"]["required"] is False
+
+
+@pytest.mark.parametrize(
+    ("environment", "status"),
+    [
+        (dict(re.findall(r"^# ([A-Z_]+)=(.*)", EXAMPLE, re.MULTILINE)), 0),
+        ({"LLAMA_CLOUD_BASE_URL": "http://simulator:9009/"}, 0),
+        ({"LLAMA_CLOUD_BASE_URL": "", "LLAMAPARSE_BASE_URL": "http://simulator:9009"}, 0),
+        ({}, 1),
+        ({"LLAMA_CLOUD_BASE_URL": ""}, 1),
+        ({"LLAMA_CLOUD_BASE_URL": "http://127.0.0.1:9"}, 1),
+        ({"LLAMA_CLOUD_BASE_URL": "http://simulator:9009@127.0.0.1:9"}, 1),
+    ],
+)
+def test_the_simulator_profile_accepts_only_the_simulators_address(environment: dict[str, str], status: int) -> None:
+    _, option, script = yaml.safe_load(COMPOSE)["services"][SIMULATOR_CHECK]["entrypoint"]
+    command = ["/bin/sh", option, script.replace("$$", "$")]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False, timeout=60)
+    assert done.returncode == status
+    assert ("LLAMA_CLOUD_BASE_URL=http://simulator:9009" in done.stderr) == bool(status)
 
 
 def test_systemd_accepts_the_units(tmp_path: Path) -> None:
