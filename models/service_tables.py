@@ -155,6 +155,13 @@ class Token(Base):
         return self.external_user_id or self.user_id
 
 
+class EndedSession(Base):
+    """A dashboard session that was logged out of. It is kept until its cookie has expired."""
+
+    session_id = TextField(primary_key=True)
+    kept_until = UtcField()
+
+
 class Change(Base):
     """An entry in the audit log."""
 

@@ -27,6 +27,7 @@ from models.db.enum_fields import EnumField, OptionalEnumField
 from models.service_tables import (
     Change,
     DirectBill,
+    EndedSession,
     Endpoint,
     IdempotencyKey,
     PastCall,
@@ -637,7 +638,7 @@ class PendingWrite(Base):
 
 
 TABLES = (
-    *(Document, Job, Attempt, Result, FollowUp, Delivery, Setting, Token, History),
+    *(Document, Job, Attempt, Result, FollowUp, Delivery, Setting, Token, EndedSession, History),
     *(Budget, BudgetWindow, LedgerEntry, SettledSum, Drift, TenantQueuePosition),
     *(UsageEntry, UsageChange, DirectBill),
     *(Permit, PastCall, PastMessage, RateLimitState),

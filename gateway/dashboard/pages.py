@@ -9,6 +9,7 @@ import falcon
 import falcon.asgi
 import structlog
 
+from domain.errors import StoreUnavailable
 from gateway.dashboard.admin.budgets import EditBudgetPage, NewBudgetPage
 from gateway.dashboard.admin.deliveries import DELIVERIES_PATH, DeliveriesPage
 from gateway.dashboard.admin.tokens import TOKENS_PATH, NewTokenPage, TokenPage, TokensPage
@@ -28,7 +29,16 @@ from gateway.dashboard.money import (
 from gateway.dashboard.money_pages import BudgetsPage, DriftPage, DriftsPage
 from gateway.dashboard.overview import OverviewPage
 from gateway.dashboard.service_pages import DeadLettersPage, ServicePage, WebhooksPage
-from gateway.dashboard.session import HOME, FailedLogins, Sessions, current_session, read_form, safe_next_path
+from gateway.dashboard.session import (
+    HOME,
+    SESSION_LIFETIME,
+    FailedLogins,
+    LoginSession,
+    Sessions,
+    current_session,
+    read_form,
+    safe_next_path,
+)
 from gateway.dashboard.static import StaticFile
 from gateway.dependencies import Dependencies
 from gateway.http.auth import MAX_TOKEN_LENGTH
@@ -38,9 +48,16 @@ from gateway.http.urls import path_prefix
 from gateway.resource import Resource, requires
 from gateway.v1.money.usage import MAX_CONCURRENT_REPORTS
 from gateway.webhooks.rejections import RejectionLog
+from models.admin.sessions import end_session, has_session_ended
 from models.admin.tokens import Bearer, TokenScope, find_bearer, find_bearer_by_id
 
 INVALID_TOKEN_MESSAGE: Final = "Invalid API token. Check that it is complete and has not expired or been revoked."
+NOT_ENDED_MESSAGE: Final = (
+    "This browser is logged out, but the database is unavailable, so a copy of its cookie works until it expires. "
+    "To prevent that, revoke the token once the database is back."
+)
+ENDED_SESSION_KEPT_FOR: Final = 2 * SESSION_LIFETIME
+"""Longer than the cookie lasts, because a gateway judges its age by its own clock, which may be behind."""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
@@ -90,7 +107,7 @@ class LogIn(Resource, public=True):
         # A link without the path prefix leads here, because the browser sends the cookie only under the prefix.
         session = self._sessions.from_request(req) if path_prefix() else None
         bearer = None
-        if session is not None:
+        if session is not None and not await run_in(self._pool, has_session_ended, session.session_id):
             bearer = await run_in(self._pool, lambda: find_bearer_by_id(session.token_id, self._clock()))
         if bearer is not None:
             redirect(resp, next_path)
@@ -134,9 +151,19 @@ class LogOut(Resource):
 
     @requires(TokenScope.READ)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        await read_form(req, current_session(req))
-        self._sessions.end(resp)
+        """End the session, also for every copy of its cookie. The token's other sessions go on."""
+        session = current_session(req)
+        await read_form(req, session)
+        self._sessions.clear_cookie(resp)
+        try:
+            await run_in(self._pool, self._end, session)
+        except StoreUnavailable:
+            raise Problem(503, StoreUnavailable.reason, NOT_ENDED_MESSAGE) from None
         redirect(resp, "/dashboard/login")
+
+    def _end(self, session: LoginSession) -> None:
+        now = self._clock()
+        end_session(session.session_id, kept_until=now + ENDED_SESSION_KEPT_FOR, now=now)
 
 
 def _render_login(next_path: str, form_error: str | None = None) -> str:

@@ -2,7 +2,7 @@
 
 The cookie holds the token's id, not the token, so a stolen cookie opens only the dashboard, for at most twelve hours.
 An admin session can create tokens, which the audit log records.
-The token is looked up on every request, so revoking it ends its sessions.
+The token is looked up on every request, so revoking it ends its sessions. So is whether the session was logged out of.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import secrets
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from hashlib import blake2b
+from hashlib import blake2b, sha256
 from ipaddress import ip_address
 from math import ceil
 from typing import Any, Final
@@ -61,6 +61,11 @@ class LoginSession:
     logged_in_at: datetime
     form_key: str
 
+    @property
+    def session_id(self) -> str:
+        """Names the session in the database, without revealing its CSRF token."""
+        return sha256(self.form_key.encode()).hexdigest()
+
 
 class Sessions:
     """Creates and reads session cookies. `secret_keys` are newest first, and `clock` is this host's clock."""
@@ -87,8 +92,7 @@ class Sessions:
             same_site="Strict",
         )
 
-    def end(self, resp: falcon.asgi.Response) -> None:
-        """Clear the session cookie."""
+    def clear_cookie(self, resp: falcon.asgi.Response) -> None:
         resp.set_cookie(COOKIE, "", expires=EPOCH, path=url(HOME), secure=False, http_only=True, same_site="Strict")
 
     def from_request(self, req: falcon.asgi.Request) -> LoginSession | None:

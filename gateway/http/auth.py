@@ -20,6 +20,7 @@ from gateway.dashboard.session import LoginSession, Sessions, check_origin, logi
 from gateway.http.middleware import MAX_DRAINED_BYTES, ON_AUTHENTICATED, header_text, is_dashboard, route_of
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
+from models.admin.sessions import has_session_ended
 from models.admin.tokens import Bearer, TokenScope, find_bearer, find_bearer_by_id
 
 CACHE_S: Final = 2.0
@@ -139,6 +140,9 @@ class Authentication:
         return bearer
 
     async def _from_session(self, session: LoginSession, known_for_s: float) -> Bearer | None:
+        # Not cached, so that Log out takes effect in every process at once.
+        if await run_in(self._pool, has_session_ended, session.session_id):
+            return None
         return await self._find(session.token_id, partial(find_bearer_by_id, session.token_id), known_for_s)
 
     async def _find(

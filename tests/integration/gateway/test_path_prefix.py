@@ -49,6 +49,15 @@ def test_locations_and_links_have_the_prefix(gateway, sent):
     assert redirect.headers["Location"] == f"{PREFIX}/dashboard/login?next=/dashboard/jobs"
 
 
+def test_login_page_does_not_send_an_ended_session_back_to_the_dashboard(gateway):
+    cookie = {"Cookie": log_in(gateway, gateway.url).headers["Set-Cookie"].partition(";")[0]}
+    assert gateway.http.get(f"{PREFIX}/dashboard/login", headers=cookie).status_code == 303
+    page = gateway.http.get(f"{PREFIX}/dashboard", headers=cookie).text
+    form = {"form_key": re.search(r'name="form_key" value="([^"]+)"', page)[1]}
+    gateway.http.post(f"{PREFIX}/dashboard/logout", data=form, headers=cookie | {"Origin": gateway.url})
+    assert gateway.http.get(f"{PREFIX}/dashboard/login", headers=cookie).status_code == 200
+
+
 def test_reference_has_the_prefix(gateway):
     assert gateway.http.get("/openapi.json").json()["servers"] == [{"url": PREFIX}]
     links = re.findall(r'(?:href|src)="(/[^"]*)"', gateway.http.get("/docs").text)

@@ -11,12 +11,14 @@ from datetime import timedelta
 from html import unescape
 from pathlib import Path
 from typing import Final
+from unittest.mock import Mock
 from uuid import uuid4
 
 import httpx
 import pytest
 from structlog.testing import capture_logs
 
+from domain.errors import StoreUnavailable
 from domain.money.budgets import GLOBAL_DAY
 from gateway.dashboard.assets import ASSETS
 from gateway.dashboard.frame import NOTICES
@@ -24,10 +26,11 @@ from gateway.dashboard.session import COOKIE, FailedLogins
 from gateway.dependencies import host_now
 from gateway.http.auth import CACHE_S
 from gateway.http.middleware import is_dashboard
-from models.admin import audit_log
+from models.admin import audit_log, sessions
 from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.money import drifts, ledger_check
 from models.money.budgets import get_balance
+from models.service_tables import EndedSession
 from models.tables import Attempt
 from tests.support.clocks import Clocks
 from tests.support.dashboard import detail_of, notice_of
@@ -136,6 +139,47 @@ def test_logout_ends_the_session_in_this_browser(gateway: Gateway, visitor: Visi
     assert (answer.status_code, answer.headers["location"]) == (303, "/dashboard/login")
     assert re.search("expires=Thu, 01 Jan 1970.*; path=/dashboard;", answer.headers["set-cookie"], re.IGNORECASE)
     assert COOKIE not in visitor.http.cookies
+    assert not is_logged_in(visitor)
+
+
+def test_logout_ends_a_copied_session_on_every_gateway_and_no_other_session(
+    gateway: Gateway, visitor: Visitor, other: Visitor, clocks: Clocks, tmp_path: Path
+) -> None:
+    token = gateway.token(TokenScope.READ)
+    visitor.log_in(token)
+    other.log_in(token)
+    copy = {"Cookie": f"{COOKIE}={visitor.http.cookies[COOKIE]}"}
+    with running_gateway(tmp_path / "store", clock=clocks, monotonic=clocks.monotonic) as second:
+
+        def statuses() -> set[int]:
+            return {each.http.get("/dashboard", headers=copy).status_code for each in (gateway, second)}
+
+        assert statuses() == {200}
+        visitor.post("/dashboard/logout", {"form_key": visitor.form_key()})
+        assert statuses() == {303}
+        assert is_logged_in(other)
+        visitor.log_in(token)
+        assert is_logged_in(visitor)
+
+        clocks.pass_by(timedelta(hours=11, minutes=59))
+        other.post("/dashboard/logout", {"form_key": other.form_key()})
+        assert statuses() == {303}
+
+
+def test_logout_forgets_the_sessions_that_have_expired(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+    for _ in range(2):
+        clocks.pass_by(timedelta(days=2))
+        visitor.log_in(gateway.token(TokenScope.READ))
+        visitor.post("/dashboard/logout", {"form_key": visitor.form_key()})
+    assert EndedSession.select().count() == 1
+
+
+def test_logout_that_cannot_be_recorded_fails_and_still_clears_the_cookie(
+    gateway: Gateway, visitor: Visitor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    visitor.log_in(gateway.token(TokenScope.READ))
+    monkeypatch.setattr(sessions, "transaction", Mock(side_effect=StoreUnavailable("The disk is full.")))
+    assert visitor.post("/dashboard/logout", {"form_key": visitor.form_key()}).status_code == 503
     assert not is_logged_in(visitor)
 
 
