@@ -17,6 +17,7 @@ import falcon.asgi
 from domain.clock import Clock
 from domain.settings import Rate
 from gateway.dashboard.session import LoginSession, Sessions, check_origin, login_redirect
+from gateway.http.local_requests import is_local_request
 from gateway.http.middleware import MAX_DRAINED_BYTES, ON_AUTHENTICATED, header_text, is_dashboard, route_of
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
@@ -33,6 +34,7 @@ class Protected(Protocol):
     """What authentication reads of a `gateway.resource.Resource`. A method without a scope requires `admin`."""
 
     scopes: Mapping[str, TokenScope] | None
+    is_open_locally: bool
 
 
 class TokenRateLimiter:
@@ -89,7 +91,7 @@ class Authentication:
         """
         if is_dashboard(route_of(req)):
             check_origin(req)
-        if resource.scopes is None:
+        if resource.scopes is None or (resource.is_open_locally and is_local_request(req)):
             req.context.look_again = None
             return
         bearer = await self._authenticate(req)

@@ -145,6 +145,8 @@ def _operation(route: RouteOperation, name: str, schemas: Schemas) -> Json:
         "security": [] if route.scope is None else [{"token": []}],
         "responses": _responses(route, schemas),
     }
+    if route.resource.is_open_locally:
+        spec["security"].append({})  # An empty requirement makes the token optional.
     if route.scope is not None:
         spec["x-required-scope"] = route.scope.value
     parameters = [

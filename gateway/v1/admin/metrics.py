@@ -19,10 +19,11 @@ from domain.ratelimit.breaker import BreakerState
 from domain.wire.signatures import SIGNATURE_FAULTS
 from gateway.dependencies import Dependencies
 from gateway.openapi.description import ResponseSpec
-from gateway.resource import Resource, operation
+from gateway.resource import Resource, operation, requires
 from gateway.v1.admin.latest_saving import LatestSaving
 from gateway.v1.admin.shared_read import SharedRead
 from models.admin.gauges import Gauges, read_gauges
+from models.admin.tokens import TokenScope
 from models.db.database import is_read_only
 from models.money.usage import UsageRow
 from models.storage.write_check import refuses_uploads
@@ -35,8 +36,10 @@ MAX_LATE_S: Final = 120.0
 ENDPOINT_UP: Final = {BreakerState.CLOSED: 1.0, BreakerState.HALF_OPEN: 0.5, BreakerState.OPEN: 0.0}
 
 
-class Metrics(Resource, public=True):
-    """``GET /metrics``. Needs no token, and contains no tenant, user or document names."""
+class Metrics(Resource):
+    """``GET /metrics``. It shows the installation's spending, but no tenant, user or document names."""
+
+    is_open_locally = True
 
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
@@ -45,14 +48,16 @@ class Metrics(Resource, public=True):
         self._gauges = SharedRead(dependencies.pool, self._read_gauges)
         self._saving = LatestSaving(dependencies)
 
+    @requires(TokenScope.ADMIN)
     @operation("getMetrics", {200: ResponseSpec({CONTENT_TYPE_LATEST: str})})
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get Prometheus metrics.
 
+        No token is needed for a request that is not forwarded, and comes from an address that is not global.
         While the database is unavailable, only the metrics of this process are returned.
         """
         if self._pending_scrape is None or self._pending_scrape.done():
-            # The route needs no token, so concurrent scrapes share one read instead of taking a thread each.
+            # A local scrape needs no token, so concurrent scrapes share one read instead of taking a thread each.
             self._pending_scrape = asyncio.ensure_future(self._scrape())
         resp.data = await asyncio.shield(self._pending_scrape)
         resp.content_type = CONTENT_TYPE_LATEST

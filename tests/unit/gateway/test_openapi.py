@@ -80,7 +80,8 @@ def test_every_operation_has_an_id_parameters_summary_and_security(
         assert named == set(re.findall(r"{(\w+)}", path)), path
         assert len(operation["summary"]) > 5, path
         scope = operation.get("x-required-scope")
-        assert operation["security"] == ([] if scope is None else [{"token": []}]), path
+        without_token = [{}] if path == "/metrics" else []
+        assert operation["security"] == ([] if scope is None else [{"token": []}, *without_token]), path
         assert ("401" in operation["responses"]) or scope is None, (path, method)
 
 

@@ -22,7 +22,7 @@ from tests.support.gateway_harness import RecordingPublisher
 
 PUBLIC = {
     *("/webhooks/llamaparse/{job_id}", "/api/v1/webhooks/llamaparse", "/webhook/llamaparse/{job_id}"),
-    *("/healthz", "/readyz", "/metrics", "/openapi.json", "/docs", "/"),
+    *("/healthz", "/readyz", "/openapi.json", "/docs", "/"),
     "/downloads/{kind}/{about}",
     "/downloads/artifacts/{job_id}/{name}",
     *("/dashboard/login", "/dashboard/static/{digest}/{name}"),
@@ -41,6 +41,7 @@ def table(tmp_path: Path) -> dict[str, Resource]:
 def test_only_listed_routes_are_public(table: dict[str, Resource]) -> None:
     """A new route requires a token unless it is added to PUBLIC."""
     assert {template for template, resource in table.items() if resource.scopes is None} == PUBLIC
+    assert {template for template, resource in table.items() if resource.is_open_locally} == {"/metrics"}
 
 
 def test_every_responder_declares_its_scope(table: dict[str, Resource]) -> None:
