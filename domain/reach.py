@@ -14,8 +14,8 @@ class Reach:
     Attributes:
         tenant: None for every tenant.
         user_id: the user's internal id; None for every user, and for data that has none.
-        is_private: whether the caller must not learn what other users do. Savings are then hidden, because they depend
-            on who else sent the same file.
+        is_private: whether the caller must not even learn that another user has the same file. Savings are then hidden,
+            because they depend on that.
     """
 
     tenant: str | None = None
@@ -29,6 +29,10 @@ class Reach:
     def narrowed_to(self, tenant: str | None) -> Reach:
         """Limit a reach over every tenant to one. Any other reach stays as it is."""
         return replace(self, tenant=self.tenant or tenant)
+
+    def with_colleagues(self) -> Reach:
+        """Widen a user's reach to the tenant, whose tags and choices bind the user. A private reach stays as it is."""
+        return self if self.is_private else replace(self, user_id=None)
 
 
 EVERYTHING: Final = Reach()

@@ -28,7 +28,7 @@ from domain.money.prices import CreditRate
 from domain.money.settlement import DriftKind
 from domain.reach import Reach
 from domain.settings import SIMULATOR_KEY, Settings
-from gateway.v1.money.budget import MAX_LISTED_USERS, can_see_budget, users_by_default, visible_balances
+from gateway.v1.money.budget import MAX_LISTED_USERS, users_by_default, visible_balances
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.user_names import UserName, latest_user_names
 from models.money import drifts
@@ -215,7 +215,7 @@ class Viewer:
     @property
     def user_id(self) -> UUID | None:
         """The user to filter by, if any."""
-        return None if self.is_admin else self.bearer.user_id
+        return self.reach.user_id
 
     @property
     def description(self) -> str:
@@ -225,12 +225,7 @@ class Viewer:
 
     @property
     def reach(self) -> Reach:
-        """What lists and totals show. They are limited to a token's user even if the token is not private."""
-        return replace(self.bearer.reach, user_id=self.user_id)
-
-    def can_see(self, balance: Balance) -> bool:
-        hidden = () if self.user_id is None else (BudgetScope.GLOBAL, BudgetScope.TENANT)
-        return balance.key.scope not in hidden and can_see_budget(self.bearer, balance)
+        return self.bearer.reach
 
 
 @dataclass(frozen=True)
@@ -279,7 +274,7 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings, *, all_user
     """Load today's figures as visible to a token."""
     viewer, zone = Viewer(bearer), settings.budget_timezone
     formatter, day = Formatter.at(now, settings), window_at(Period.DAY, now, zone)
-    visible = [one for one in visible_balances(bearer, now, zone) if viewer.can_see(one) and not one.is_placeholder]
+    visible = [one for one in visible_balances(bearer, now, zone) if not one.is_placeholder]
     users = users_by_default(bearer, visible, now, zone)
     by_budget = forecast_budgets(visible, now, zone)
     spent = _spent_today(day, viewer, formatter)

@@ -35,7 +35,7 @@ def visible_or_deleted_job(job_id: UUID, bearer: Bearer) -> Job:
 
 
 def changeable_job(job_id: UUID, bearer: Bearer) -> Job:
-    """Like `visible_job`, but raise a 403 `Problem` if the token is bound to another user."""
+    """Like `visible_job`, but raise a 403 `Problem` for an admin token that is bound to another user."""
     job = visible_job(job_id, bearer)
     check_user(job.document.user_id, bearer)
     return job

@@ -48,8 +48,8 @@ IMPLIED_SCOPES: Final = {
 class Bearer:
     """The authenticated caller.
 
-    If `user_id` is set, all its submissions belong to that user and use that budget. If it is also private, it sees no
-    other user's data.
+    If `user_id` is set, all its submissions belong to that user and use that budget, and unless it is an admin, it sees
+    no other user's data. If it is also private, it shares no pages with other users.
     """
 
     token_id: UUID
@@ -73,7 +73,9 @@ class Bearer:
     @property
     def tenant_reach(self) -> Reach:
         """`reach` within the token's own tenant. The compatible APIs show no other tenant, even to an admin."""
-        return Reach(self.tenant, self.user_id, is_private=True) if self.is_private else Reach(self.tenant)
+        if self.has_scope(TokenScope.ADMIN):
+            return Reach(self.tenant)
+        return Reach(self.tenant, self.user_id, self.is_private)
 
     def has_scope(self, scope: TokenScope) -> bool:
         return scope in IMPLIED_SCOPES[self.scope]
@@ -98,7 +100,7 @@ def create_token(
     _check_name(name)
     _check_expiry(expires_at, now)
     if is_private:
-        _check_private(scope, user_id)
+        check_private(scope, user_id)
     token = PREFIX + secrets.token_urlsafe(32)
     try:
         with transaction():
@@ -148,12 +150,25 @@ def _name_is_taken(name: str) -> RequestConflict:
     return RequestConflict(message, reason="token_name_taken")
 
 
-def _check_private(scope: TokenScope, user_id: CallerId | None) -> None:
+def check_private(scope: TokenScope, user_id: CallerId | None) -> None:
+    """Raise `RequestRejected` if a token with this scope and user cannot be private."""
+    if scope is TokenScope.ADMIN:
+        raise RequestRejected("An admin token sees everything, so it cannot be private. Use the scope submit or read.")
     # Documents without a user are stored under `NO_USER`, so that id would give access to all of them.
     if user_id in (None, NO_USER):
         raise RequestRejected("A private token needs a user. Name the user whose documents it may see.")
-    if scope is TokenScope.ADMIN:
-        raise RequestRejected("An admin token sees everything, so it cannot be private. Use the scope submit or read.")
+
+
+def describe_access(token: Token) -> str:
+    """Say whose data a token can see."""
+    if token.scope == TokenScope.ADMIN:
+        return "This token can see the documents and spending of every user in every tenant."
+    if token.user_id is None:
+        return f"This token can see the documents and spending of every user in tenant {token.tenant}."
+    own = f"This token can see only the documents and spending of user {token.given_user_id} in tenant {token.tenant}."
+    if token.is_private:
+        return f"{own} It is private, so it shares no pages with other users."
+    return f"{own} It shares pages with the tenant's other users, so a file is paid for once."
 
 
 def check_grant(bearer: Bearer, expires_at: datetime | None, user_id: UUID | None) -> None:

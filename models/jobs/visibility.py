@@ -26,11 +26,8 @@ def within(query: Any, reach: Reach) -> Any:
 
 
 def hidden_jobs(job_ids: Collection[UUID], reach: Reach) -> set[UUID]:
-    """Those of the jobs that a private caller must not hear of.
-
-    A user's document may have copied from them, or waited for them, if it came from a token that is not private.
-    """
-    if not reach.is_private or not job_ids:
+    """Those of the jobs that a user's token must not hear of, although its job copied from them or waited for them."""
+    if reach.user_id is None or not job_ids:
         return set()
     jobs: Any = Job.select(Job.job_id, Job.tenant, Document.user_id).join(Document)
     query = jobs.where(Job.job_id.in_(list(job_ids)))

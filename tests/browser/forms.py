@@ -21,6 +21,7 @@ def open_forms(page: Page, base_url: str) -> Iterator[str]:
     page.wait_for_selector("#name-fault")
     yield "wrong-fields"
     page.get_by_label("Name").fill("uploads")
+    page.get_by_label("Shared:").check()
     page.get_by_label("Daily budget").fill("$5")
     page.get_by_role("button", name="Create token").click()
     page.wait_for_selector("#secret")

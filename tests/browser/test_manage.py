@@ -80,6 +80,7 @@ def test_token_is_shown_once_then_narrowed_and_revoked(visit: Visit) -> None:
     user.navigate("Developers")
     user.press(page.get_by_role("link", name="New token"))
     user.write(page.get_by_label("Name"), "ci <b>")
+    user.pick(page.get_by_label("Shared:"))
     user.press(page.get_by_role("button", name="Create token"))
     user.press(page.get_by_role("button", name="Copy"))
     expect(page.locator("#copied")).to_have_text("Copied.")

@@ -11,7 +11,7 @@ from uuid import UUID
 import falcon.asgi
 
 from domain.errors import RequestRejected
-from domain.ids import DEFAULT_TENANT, internal_id
+from domain.ids import DEFAULT_TENANT, CallerId, internal_id
 from domain.money.amounts import Unit
 from domain.money.budgets import BudgetKey, BudgetScope, Period
 from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse_name, parse_user
@@ -30,9 +30,12 @@ from models.admin.tokens import (
     check_granted_expiry,
     check_granted_user,
     check_new_name,
+    check_private,
     create_token,
+    describe_access,
     find_bearer_by_id,
     get_token,
+    get_token_by_name,
     list_tokens,
     revoke_token,
     update_token,
@@ -43,13 +46,13 @@ from models.service_tables import Token
 
 TOKENS_PATH: Final = "/dashboard/tokens"
 SCOPES: Final[Mapping[TokenScope, str]] = {
-    TokenScope.READ: "reads its tenant's jobs, results and spending",
+    TokenScope.READ: "reads the jobs, results and spending of its user, or else of its tenant",
     TokenScope.SUBMIT: "also submits, cancels, retries and deletes jobs",
     TokenScope.ADMIN: "does everything, for all tenants",
 }
 VISIBILITIES: Final = {
-    "private": "Private: sees and reuses only this user's documents, files and spending",
-    "tenant": "Shared: can also read those of every other user in the tenant",
+    "private": "Private: shares no pages with other users, so each pays for the same file. Needs a user id.",
+    "tenant": "Shared: reuses the pages of the whole tenant, so a file is paid for once.",
 }
 
 
@@ -111,13 +114,14 @@ class NewTokenPage(Page):
         """Create a token and show it in this response only. A redirect would put it in a URL or in storage."""
         fields = await read_form(req, current_session(req))
         try:
-            name, secret = await run_in(self._pool, self._create, fields, bearer_of(req))
+            token, secret = await run_in(self._pool, self._create, fields, bearer_of(req))
         except RequestRejected as error:
             await self._render_page(req, resp, "admin/new_token.html", _form_loader(fields), form_error=error)
             return
-        await self._render_page(req, resp, "admin/token_created.html", lambda *_: {"name": name, "secret": secret})
+        context = {"name": token.name, "secret": secret, "access": describe_access(token)}
+        await self._render_page(req, resp, "admin/token_created.html", lambda *_: context)
 
-    def _create(self, fields: Mapping[str, str], bearer: Bearer) -> tuple[str, str]:
+    def _create(self, fields: Mapping[str, str], bearer: Bearer) -> tuple[Token, str]:
         now, settings = self._clock(), self._settings
         _check_still_admin(bearer, now)
         zone, given = settings.budget_timezone, {name: text for name, text in fields.items() if text.strip()}
@@ -133,20 +137,23 @@ class NewTokenPage(Page):
             user = parse_user("The user id", given["user"]) if "user" in given else None
             if checks.passed("tenant"):
                 check_granted_user(bearer, None if user is None else internal_id(tenant, user))
+        is_private = False
+        with checks.field("visibility"):
+            if checks.passed("scope", "user"):
+                is_private = _is_private(given.get("visibility"), scope, user)
         with checks.field("expires"):
             expires_at = _parse_expiry(fields.get("expires", ""), Formatter.at(now, settings))
             check_granted_expiry(bearer, expires_at)
         with checks.field("budget"):
             budget = parse_money("Daily budget", given.get("budget", "unlimited"))
         checks.finish()
-        is_private = user is not None and scope is not TokenScope.ADMIN and _wants_private(given)
         with transaction():
             # This must come first: creating a budget requires that no other lock is held yet.
             if budget is not None:
                 amount = budget.millicredits(settings.prices_at(now).usd_per_credit)
                 usd = budget.value if budget.unit is Unit.USD else None
                 set_budget(_budget_key(name, Period.DAY), amount, initiator=bearer.name, now=now, zone=zone, usd=usd)
-            return name, create_token(
+            secret = create_token(
                 name,
                 scope,
                 now=now,
@@ -156,6 +163,7 @@ class NewTokenPage(Page):
                 is_private=is_private,
                 initiator=bearer.name,
             )
+            return get_token_by_name(name), secret
 
 
 class TokenPage(Page):
@@ -208,9 +216,17 @@ def _check_still_admin(bearer: Bearer, now: datetime) -> None:
         raise Problem(403, "scope_missing", "This request requires a token with the 'admin' scope.")
 
 
-def _wants_private(fields: Mapping[str, str]) -> bool:
-    """Only the explicit choice of the whole tenant makes a user's token one that is not private."""
-    return fields.get("visibility") != "tenant"
+def _is_private(visibility: str | None, scope: TokenScope, user: CallerId | None) -> bool:
+    """Read the form's choice, and raise `RequestRejected` if it cannot hold. Without one, a user's token is private."""
+    if visibility is None:
+        return user is not None and scope is not TokenScope.ADMIN
+    if visibility == "tenant":
+        return False
+    try:
+        check_private(scope, user)
+    except RequestRejected as error:
+        raise RequestRejected(f"{error} Or choose Shared, for a token that sees every user's documents.") from None
+    return True
 
 
 def _outlives(expires_at: datetime | None, other: datetime | None) -> bool:
@@ -244,6 +260,7 @@ def _token_loader(token_id: UUID, fields: Mapping[str, str]) -> PageLoader:
         balances = find_balances([_budget_key(token.name, period) for period in Period], formatter.now, formatter.zone)
         return {
             "token": TokenView.from_token(token, formatter),
+            "access": describe_access(token),
             "is_own": token_id == viewer.bearer.token_id,
             "fields": {"scope": token.scope, "expires": _expiry_text(token, formatter), **fields},
             "scopes": {

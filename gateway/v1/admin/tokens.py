@@ -60,8 +60,8 @@ class NewToken(BaseModel, extra="forbid"):
     name: Name = Field(description="A name without a slash that no token has had.")
     scope: TokenScope = Field(description="What the token allows. `admin` covers all tenants.")
     tenant: Name | None = Field(None, description="Its tenant. The default is that of the calling token.")
-    user_id: CallerId | None = Field(None, description="Attributes its jobs to this user and the user's budget.")
-    private: bool = Field(False, strict=True, description="With `user_id`: it sees and reuses only that user's data.")
+    user_id: CallerId | None = Field(None, description="Limits it to this user's documents, spending and budget.")
+    private: bool = Field(False, strict=True, description="With `user_id`: it shares no pages with other users.")
     expires_at: TimeText | DurationText | None = Field(None, description="A time, or a lifetime such as `90d`.")
     budget_usd: float | None = Field(None, ge=0, le=float(MAX_USD), strict=True, description="Its daily budget.")
 

@@ -335,8 +335,6 @@ def job_responses(jobs: Sequence[Job], settings: Settings, reach: Reach) -> list
 
 
 def _remove_hidden_jobs(responses: Sequence[JobResponse], reach: Reach) -> None:
-    if not reach.is_private:
-        return
     hidden = hidden_jobs({source for response in responses for source in response.copied_from}, reach)
     for response in responses:
         response.copied_from = [source for source in response.copied_from if source not in hidden]

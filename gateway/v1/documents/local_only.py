@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Annotated, Final
 from uuid import uuid4
 
@@ -23,7 +24,7 @@ from models.admin.tokens import Bearer, TokenScope
 from models.jobs.local_choices import find_kept_contents, find_kept_sources
 from models.jobs.local_only import find_by_content, find_by_id, find_by_source, is_protected, uploaded_documents
 from models.jobs.records import request_local_only
-from models.tables import Job
+from models.tables import Document, Job
 
 MAX_VALUES: Final = 1000
 MAX_JSON_BYTES: Final = 2 * 1024 * 1024
@@ -58,23 +59,24 @@ class LocalOnlyRequest(BaseModel, extra="forbid"):
     tenant: ShortText | None = Field(None, description="Defaults to the token's tenant.")
 
 
-class LocalOnlyDocument(ResponseModel):
-    """A document with the tag `local-only`, and its newest job."""
+class FoundDocument(ResponseModel):
+    """A document with the tag `local-only`, its newest job, and the URL by which it was found.
+
+    Of another user's document, a user's token gets only the hash or the URL that it asked for.
+    """
+
+    sha256: str | None = Field(description="Null if the URL has not been fetched, or is that of another user.")
+    document_id: Omittable[DocumentId] = None
+    job_id: Omittable[JobId] = None
+    source_url: Omittable[str] = Field(default=None, description="Present if it is one of the `source_urls`.")
+
+
+class TaggedDocument(ResponseModel):
+    """A document with the tag `local-only`, its newest job, and whether the tag came too late."""
 
     sha256: str | None = Field(description="Null if the document's URL has not been fetched.")
     document_id: DocumentId
     job_id: JobId
-
-
-class FoundDocument(LocalOnlyDocument):
-    """A document with the tag `local-only`, its newest job, and the URL by which it was found."""
-
-    source_url: Omittable[str] = Field(default=None, description="Present if it is one of the `source_urls`.")
-
-
-class TaggedDocument(LocalOnlyDocument):
-    """A document with the tag `local-only`, its newest job, and whether the tag came too late."""
-
     was_uploaded: bool = Field(description="An upload to the provider had begun, or pages came from the provider.")
 
 
@@ -107,7 +109,8 @@ class LocalOnlySearch(Resource):
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Find the `local-only` documents and the choices of local mode for given bytes or URLs.
 
-        The tag that `PUT /process` gives every text file does not count.
+        It covers all users of the tenant, unless the token is private. The tag that `PUT /process` gives every text
+        file does not count.
         """
         request = validate_object(LocalOnlySearchRequest, await read_json(req, MAX_JSON_BYTES, USAGE))
         resp.media = await run_in(self._pool, _search, request, bearer_of(req).reach)
@@ -155,17 +158,35 @@ class LocalOnly(Resource):
 
 
 def _search(request: LocalOnlySearchRequest, reach: Reach) -> LocalOnlySearchResponse:
-    found = [*find_by_content(request.sha256, reach), *find_by_source(request.source_urls, reach)]
+    searched = reach.with_colleagues()
+    found = [*find_by_content(request.sha256, searched), *find_by_source(request.source_urls, searched)]
     documents = []
+    of_colleagues = []
     for job in filter(is_protected, {job.document_id: job for job in found}.values()):
-        document = job.document
-        documents.append(
-            FoundDocument(sha256=document.content_sha256, document_id=document.given_id, job_id=job.job_id)
-        )
-        if document.source in request.source_urls:  # A URL may hold a secret, so no other is shown.
-            documents[-1].source_url = document.source
-    kept = find_kept_contents(request.sha256, reach) | find_kept_sources(request.source_urls, reach)
+        if reach.covers(job.tenant, job.document.user_id):
+            documents.append(_describe_document(job, request))
+        else:
+            of_colleagues.append(job.document)
+    documents += _matched_values(of_colleagues, request)
+    kept = find_kept_contents(request.sha256, searched) | find_kept_sources(request.source_urls, searched)
     return LocalOnlySearchResponse(documents=documents, kept_local=sorted(kept))
+
+
+def _describe_document(job: Job, request: LocalOnlySearchRequest) -> FoundDocument:
+    document = job.document
+    found = FoundDocument(sha256=document.content_sha256, document_id=document.given_id, job_id=job.job_id)
+    if document.source in request.source_urls:  # A URL may hold a secret, so no other is shown.
+        found.source_url = document.source
+    return found
+
+
+def _matched_values(documents: Sequence[Document], request: LocalOnlySearchRequest) -> list[FoundDocument]:
+    """An entry for each hash and URL of the request that these documents have. It does not say how many have it."""
+    hashes = set(request.sha256) & {document.content_sha256 for document in documents}
+    urls = set(request.source_urls) & {document.source for document in documents}
+    by_hash = [FoundDocument(sha256=sha256) for sha256 in sorted(hashes)]
+    by_url = [FoundDocument(sha256=None, source_url=url) for url in sorted(urls)]
+    return by_hash + by_url
 
 
 def _find(request: LocalOnlyRequest, owner: Submission, bearer: Bearer) -> list[Job]:

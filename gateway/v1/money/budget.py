@@ -22,7 +22,7 @@ from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.money.budget_change import USAGE, BudgetChange, BudgetChangeBody, parse_budget_change
 from gateway.v1.money.budget_responses import BudgetResponse, BudgetsResponse
-from gateway.v1.money.private_budgets import private_budgets
+from gateway.v1.money.user_budgets import user_budgets
 from models.admin.runtime_settings import clear_exhausted
 from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction
@@ -58,7 +58,7 @@ class BudgetResource(Resource):
         """Get budgets.
 
         Returns the global daily budget and every budget visible to the token, each with its current window.
-        For a private token, the top-level amounts are those of its user. Of the users under `each-user`, an admin
+        For a user's token, the top-level amounts are those of its user. Of the users under `each-user`, an admin
         token gets the ten who have spent most.
         """
         all_users = ALL_USERS.parse(req)
@@ -109,8 +109,8 @@ class BudgetResource(Resource):
         ]
         if changed is not None and not is_known_subject(changed):
             _warn_unknown_subject(changed, budgets)
-        if bearer.is_private:
-            return private_budgets(budgets, bearer.reach, self._settings, now)
+        if bearer.reach.user_id is not None:
+            return user_budgets(budgets, bearer.reach, self._settings, now)
         return BudgetsResponse.from_budgets(budgets, window_at(GLOBAL_DAY.period, now, self._settings.budget_timezone))
 
     def _change(self, body: object, initiator: str) -> tuple[BudgetKey, UUID | None]:
@@ -200,11 +200,10 @@ def users_by_default(
 def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
     """Whether a token may see a budget.
 
-    An admin token sees every budget. Others see the global ones, their own, their tenant's and their user's.
-
-    A private token sees no budget that other users spend from.
+    An admin token sees every budget. Others see their own and their user's. Only a token without a user sees the
+    global ones and its tenant's, because other users spend from them.
     """
-    if bearer.is_private and entry.key.scope in (BudgetScope.GLOBAL, BudgetScope.TENANT):
+    if bearer.reach.user_id is not None and entry.key.scope in (BudgetScope.GLOBAL, BudgetScope.TENANT):
         return False
     own = {
         BudgetScope.GLOBAL: "",

@@ -318,7 +318,7 @@ class Quotes(Resource):
             **dict(AssumedRate.from_rate(prices.rate)),
             fits=bool(fits) and all(fit.fits for fit in fits),
             starts_at=starts_at(fits) if fits else NEVER,
-            waiting=count_waiting(bearer.reach if bearer.is_private else EVERYTHING),
+            waiting=count_waiting(EVERYTHING if bearer.reach.user_id is None else bearer.reach),
             mode=mode,
             on_budget_exhausted=self._settings.on_budget_exhausted,
         )

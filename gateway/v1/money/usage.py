@@ -159,7 +159,8 @@ class UsageResource(Resource):
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get a usage report.
 
-        A non-admin token sees only its own tenant's usage. A private token sees only its user's, without savings.
+        A non-admin token sees only its own tenant's usage. A user's token sees only that user's, and a private one no
+        savings.
 
         Raises:
             Problem: 422, a parameter is unknown or malformed.

@@ -217,10 +217,10 @@ def test_user_bound_token_submits_only_for_its_user(tmp_path: Path) -> None:
         assert Document.get(Document.document_id == get_job(uuid_of(made.json()["id"])).document_id).user_id == user
 
 
-def test_user_bound_token_cannot_modify_other_users_data(tmp_path: Path) -> None:
+def test_user_bound_admin_token_cannot_modify_other_users_data(tmp_path: Path) -> None:
     user, other = uuid4(), uuid4()
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
-        bound = create_token("bound", TokenScope.SUBMIT, now=host_now(), user_id=user)
+        bound = create_token("bound", TokenScope.ADMIN, now=host_now(), user_id=user)
         free = create_token("free", TokenScope.SUBMIT, now=host_now())
 
         def asked(token: str, method: str, path: str, said: object = None) -> httpx.Response:
@@ -253,7 +253,8 @@ def test_user_bound_token_cannot_modify_other_users_data(tmp_path: Path) -> None
         assert [answer.status_code for answer in removed] == [403, 204]
         limit(parse_budget_key(f"user:{user}/day"), 5)
         limit(parse_budget_key(f"user:{other}/day"), 5)
-        shown = [one["budget"] for one in asked(bound, "GET", "/v1/budget").json()["budgets"]]
+        reader = create_token("reader", TokenScope.READ, now=host_now(), user_id=user)
+        shown = [one["budget"] for one in asked(reader, "GET", "/v1/budget").json()["budgets"]]
         assert (f"user:{user}/day" in shown, f"user:{other}/day" in shown) == (True, False)
 
 

@@ -1,4 +1,4 @@
-"""Walks the application's route table with a private token, and looks for traces of other users.
+"""Walks the application's route table with a user's token, and looks for traces of other users.
 
 A route with an id in its path is called with each of their ids. Any other route must be listed here, with the requests
 that could reach their data. A route that is neither fails the test.
@@ -174,10 +174,12 @@ def office(request, simulator, tmp_path, monkeypatch):
         yield opened
 
 
-def test_private_token_finds_no_trace_of_another_user_on_any_route(office):
+@pytest.mark.parametrize("is_private", [True, False])
+def test_users_token_finds_no_trace_of_another_user_on_any_route(office, is_private):
     with ExitStack() as users:
-        alice = users.enter_context(user_of(office, "alice"))
-        bob = users.enter_context(user_of(office, "bob", is_private=False))
+        alice = users.enter_context(user_of(office, "alice", is_private=is_private))
+        # Both use the same document ids, which only a private token has to itself.
+        bob = users.enter_context(user_of(office, "bob", is_private=not is_private))
         namesake = users.enter_context(user_of(office, "alice", tenant="globex"))
         own = finish_work(alice, "Aardvark")
         start_work(alice, "Aardvark", own)
@@ -224,7 +226,7 @@ def test_private_token_finds_no_trace_of_another_user_on_any_route(office):
 
 def walk(user, method, template, resource, own, others, traces):
     """Call a route with the other users' ids. Return False if it has no id, and is open to the token."""
-    if resource.scopes is None:
+    if resource.scopes is None or resource.is_open_locally:
         assert template in WITHOUT_TOKEN, f"{template} needs no token."
         expected = None
     elif resource.scopes.get(method, TokenScope.ADMIN) is TokenScope.ADMIN:

@@ -1,5 +1,6 @@
 """A private token's submissions: what they reuse, what their ids name, and what their costs reveal."""
 
+import re
 from contextlib import ExitStack
 from datetime import timedelta
 from uuid import uuid4
@@ -185,15 +186,6 @@ def test_private_token_sees_only_its_users_share_of_a_default_budget(office, use
     assert "user bob" not in alice.call("GET", "/dashboard/budgets").text
 
 
-def test_token_that_is_only_bound_to_a_user_keeps_its_reach(office, user):
-    job_id = user("alice").parse(office.pdf(PAGES))["job_id"]
-    bob = user("bob", is_private=False)
-    assert bob.api.get(f"/v1/documents/{job_id}/result").status_code == 200
-    refused = bob.api.delete(f"/v1/documents/{job_id}")
-    assert refused.status_code == 403
-    assert "cannot access" not in refused.text
-
-
 def test_api_and_dashboard_create_private_tokens(user):
     admin = user(None, is_private=False, scope=TokenScope.ADMIN)
     terms = {"name": "api", "scope": "submit", "user_id": "alice", "private": True}
@@ -204,10 +196,35 @@ def test_api_and_dashboard_create_private_tokens(user):
     forms = {
         "default": {"user": "alice"},
         "shared": {"user": "alice", "visibility": "tenant"},
-        "no user": {"visibility": "private"},
-        "admin": {"user": "alice", "scope": "admin", "visibility": "private"},
+        "no user": {"visibility": "tenant"},
+        "admin": {"user": "alice", "scope": "admin", "visibility": "tenant"},
     }
     for name, fields in forms.items():
         admin.call("POST", "/dashboard/tokens/new", data={"name": name, "scope": "read", **fields}).raise_for_status()
     assert {token["name"] for token in admin.get("/v1/tokens")["items"] if token["private"]} == {"api", "default"}
     assert 'value="private" checked' in admin.call("GET", "/dashboard/tokens/new").text
+
+
+@pytest.mark.parametrize("fields", [{}, {"user": " "}, {"user": "0" * 32}, {"user": "alice", "scope": "admin"}])
+def test_token_form_refuses_a_private_token_that_would_see_other_users(user, fields):
+    admin = user(None, is_private=False, scope=TokenScope.ADMIN)
+    form = {"name": "new", "scope": "read", "visibility": "private", **fields}
+    refused = admin.call("POST", "/dashboard/tokens/new", data=form)
+    assert refused.status_code == 422
+    assert 'id="visibility-fault"' in refused.text
+    assert "new" not in {token["name"] for token in admin.get("/v1/tokens")["items"]}
+    assert admin.call("POST", "/dashboard/tokens/new", data=form | {"visibility": "tenant"}).status_code == 200
+
+
+def test_confirmation_says_what_each_kind_of_token_can_see(user):
+    admin = user(None, is_private=False, scope=TokenScope.ADMIN)
+    kinds = [{"scope": "admin"}, {}, {"user": "alice"}, {"user": "alice", "visibility": "private"}]
+    sentences = []
+    for number, fields in enumerate(kinds):
+        form = {"name": f"kind-{number}", "scope": "read", "tenant": "globex", "visibility": "tenant", **fields}
+        page = admin.call("POST", "/dashboard/tokens/new", data=form).text
+        sentences += re.findall(r'<p id="access"[^>]*>(.+)</p>', page)
+    assert len(set(sentences)) == len(kinds)
+    assert [("globex" in text, "alice" in text) for text in sentences] == [
+        (False, False), (True, False), (True, True), (True, True)
+    ]  # fmt: skip

@@ -26,7 +26,8 @@ def test_only_a_session_that_may_change_the_job_deletes_it(site):
     path = f"jobs/{job.job_id}/delete"
     for session, status in (
         (site.log_in(TokenScope.READ), 403),
-        (site.log_in(TokenScope.SUBMIT, user_id="bob"), 403),
+        (site.log_in(TokenScope.ADMIN, user_id="bob"), 403),
+        (site.log_in(TokenScope.SUBMIT, user_id="bob"), 404),
         (site.log_in(TokenScope.SUBMIT, user_id="bob", is_private=True), 404),
         (site.log_in(TokenScope.SUBMIT, tenant="other"), 404),
     ):

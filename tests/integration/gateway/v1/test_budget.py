@@ -210,7 +210,7 @@ def test_each_user_lists_only_the_users_who_spent_most(gateway: Gateway) -> None
     of_tenant = gateway.client(TokenScope.READ).get("/v1/budget?all_users=true").json()["budgets"]
     assert [(one["budget"], one["users"]) for one in of_tenant] == [("global/day", None), ("each-user/day", None)]
     http.headers["Authorization"] = f"Bearer {create_token('ada', TokenScope.READ, now=host_now(), user_id='ada')}"
-    _, own = http.get("/v1/budget").json()["budgets"]
+    [own] = http.get("/v1/budget").json()["budgets"]
     assert (own["budget"], own["free_credits"]) == ("user:ada/day", 12)
 
 

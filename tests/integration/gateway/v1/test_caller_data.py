@@ -161,9 +161,9 @@ def test_token_bound_to_a_text_id_acts_only_as_that_user(gateway, world, pdf):
         assert http.post(f"{path}/cancel").status_code == 200
     for user in ("bob", str(internal_id("acme", USER))):
         assert upload(http, pdf, user_id=user).json()["type"] == "/problems/foreign_user"
-    assert http.post(f"/v1/documents/{foreign}/cancel").status_code == 403
+    assert http.post(f"/v1/documents/{foreign}/cancel").status_code == 404
     visible = [entry["budget"] for entry in http.get("/v1/budget").json()["budgets"]]
-    assert visible == ["global/day", f"user@acme:{USER}/day"]
+    assert visible == [f"user@acme:{USER}/day"]
 
 
 def test_token_commands_take_and_show_a_text_id(tmp_path):

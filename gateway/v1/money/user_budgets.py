@@ -1,4 +1,4 @@
-"""The response of ``GET /v1/budget`` for a private token, which must not learn what other users spend."""
+"""The response of ``GET /v1/budget`` for a user's token, which must not learn what other users spend."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from models.money.spending import reserved_within
 from models.money.usage import Calendar, UsageFilter, spending_breakdown
 
 
-def private_budgets(budgets: list[BudgetResponse], reach: Reach, settings: Settings, now: datetime) -> BudgetsResponse:
+def user_budgets(budgets: list[BudgetResponse], reach: Reach, settings: Settings, now: datetime) -> BudgetsResponse:
     """Describe the token's own `budgets`, with its user's amounts in place of those of the global daily budget."""
     today = window_at(Period.DAY, now, settings.budget_timezone)
     response = BudgetsResponse.from_budgets(budgets, today)
@@ -27,5 +27,5 @@ def private_budgets(budgets: list[BudgetResponse], reach: Reach, settings: Setti
     for balance in find_balances([GLOBAL_DAY], now, settings.budget_timezone):
         limit = in_dollars(balance, budget_rate_history(settings), now).limit
         response.daily_limit_usd = "unlimited" if limit is None else limit
-        response.note = "A private token sees only its user's spending. Budgets that others share apply too."
+        response.note = "This token sees only its user's spending. Budgets that others share apply too."
     return response
