@@ -93,11 +93,11 @@ class KnownFiles:
     """What a server remembers about some files, by their SHA-256 or URL.
 
     Attributes:
-        tagged: for each file that has the tag `local-only`, the jobs of its documents.
+        tagged: for each file that has the tag `local-only`, the jobs of its documents. None stands for a colleague's.
         kept_local: local mode was chosen for these, and the provider has not parsed them.
     """
 
-    tagged: dict[str, list[str]] = field(default_factory=dict)
+    tagged: dict[str, list[str | None]] = field(default_factory=dict)
     kept_local: set[str] = field(default_factory=set)
 
 
@@ -108,7 +108,8 @@ def find_known_files(client: Client, hashes: Sequence[str], urls: Sequence[str] 
         for response in post_in_batches(client, "/v1/local-only/search", name, values):
             known.kept_local.update(response["kept_local"])
             for document in response["documents"]:
-                known.tagged.setdefault(document.get("source_url", document["sha256"]), []).append(document["job_id"])
+                file = document.get("source_url", document["sha256"])
+                known.tagged.setdefault(file, []).append(document.get("job_id"))
     return known
 
 

@@ -160,7 +160,7 @@ class LocalOnly:
                 say(f"For {unknown:,} of them, that holds only for this output folder: the server has no document.")
         else:
             say(f"Not sent to LlamaParse, because of an earlier tag local-only: {count(len(items), 'document')}.")
-            documents = sorted({job_id for ids in job_ids.values() for job_id in ids})
+            documents = {job_id for ids in job_ids.values() for job_id in ids}
             steps = [describe_deletion(documents, server)] if documents else []
             if not self._report.is_printed:
                 steps.append("use another output folder")
@@ -225,8 +225,16 @@ def find_known_inputs(server: Server, contents: Mapping[Input, str], more_conten
     return KnownFiles(tagged, {urls.get(file, file) for file in known.kept_local})
 
 
-def describe_deletion(job_ids: Sequence[str], server: Server) -> str:
-    """Say how to delete the documents that have the tag."""
+def describe_deletion(documents: Collection[str | None], server: Server) -> str:
+    """Say how to delete the documents that have the tag. `documents` are values of `KnownFiles.tagged`."""
+    job_ids = sorted(filter(None, documents))
+    steps = [_describe_own_deletion(job_ids, server)] if job_ids else []
+    if None in documents:
+        steps.append("ask an admin to delete the other users' documents that have the tag")
+    return ", ".join(steps)
+
+
+def _describe_own_deletion(job_ids: Sequence[str], server: Server) -> str:
     command = f"parsegate jobs delete {' '.join(job_ids[:MAX_NAMED_JOBS])}"
     rest = len(job_ids) - MAX_NAMED_JOBS
     more = f" and {rest:,} more, which the next run names" if rest > 0 else ""
