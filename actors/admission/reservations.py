@@ -188,21 +188,24 @@ def reserve_with_headroom(
 def begin_submission(context: Context, snapshot: Snapshot, attempt: Attempt, key_id: str, due_at: datetime) -> Outcome:
     """Record that an attempt's billable call is about to be made. The call may be made only if the outcome is true.
 
-    The reservation must be in the current budget window and at the current price. If it cannot be renewed, the job is
-    deferred. Call this with the job locked.
+    The reservation must be in the current budget window and at the current price. If it cannot be renewed, or no longer
+    fits a limit, the job is deferred. Call this with the job locked.
     """
     job = snapshot.job
     attempt_id = attempt.attempt_id
     if not snapshot.is_active(attempt_id) or snapshot.get(attempt_id).state != AttemptState.OPEN:
         return Outcome(snapshot)
-    reserved = ledger.open_reservations(attempt_id)
-    if not reserved:
-        return Outcome(apply(context, snapshot, events.ReservationMissing(attempt_id=attempt_id)).snapshot)
     limits = page_limits_of(context, job)
     pages = limits.wanted if reserves_all_pages(job) else attempt.page_limit or job.pages
     needed = reservation_for(job, limits, pages or 1)
     now = context.clock()
     zone = context.settings.budget_timezone
+    check = ledger.check_reservations(attempt_id, needed.amount, now=now, zone=zone)
+    reserved = check.reservations
+    if not reserved:
+        return Outcome(apply(context, snapshot, events.ReservationMissing(attempt_id=attempt_id)).snapshot)
+    if check.refusal is not None:
+        return Outcome(defer(context, snapshot, Shortage.from_refusal(job, check.refusal), attempt_id).snapshot)
     renewal = None if all(ledger.is_current(entry, needed.amount, now, zone) for entry in reserved) else needed
     event = events.Submitting(
         attempt_id=attempt_id,

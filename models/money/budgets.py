@@ -131,7 +131,7 @@ def set_budget(
     """Set a budget's limit for the current and all later windows.
 
     A new budget starts with what its jobs have already spent and reserved in the current window. A limit below that
-    amount is allowed and blocks new jobs.
+    amount is allowed. It blocks new jobs, and unsent ones that no longer fit wait again.
 
     Args:
         usd: the dollar amount that `amount` was converted from, kept for when the price of a credit changes.

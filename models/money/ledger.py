@@ -49,6 +49,14 @@ class Refusal:
     window: Window
 
 
+@dataclass(frozen=True)
+class ReservationCheck:
+    """An attempt's open reservations, in lock order. `refusal` is from a budget that no longer has room for its own."""
+
+    reservations: Sequence[LedgerEntry]
+    refusal: Refusal | None = None
+
+
 @dataclass(frozen=True, kw_only=True)
 class _Posting:
     """A change to one window's balances, with the columns of its ledger entry."""
@@ -171,7 +179,28 @@ def move(
 
 def open_reservations(attempt_id: UUID) -> list[LedgerEntry]:
     """An attempt's reservations that are neither settled nor released, in lock order."""
-    known = entries(attempt_id)
+    return _still_open(entries(attempt_id))
+
+
+def check_reservations(attempt_id: UUID, amount: Millicredits, *, now: datetime, zone: ZoneInfo) -> ReservationCheck:
+    """Read an attempt's open reservations, and compare them with today's limits, in one statement that locks nothing.
+
+    A limit may have fallen since they were made. Those that are not current for `amount` are left to `move`.
+    """
+    with reading():
+        reservations = _still_open(_WITH_BALANCES.rows(attempt_id, now))
+    checked: Sequence[Any] = reservations
+    for entry in checked:
+        is_over_limit = entry.window_limit is not None and entry.window_used > entry.window_limit
+        if amount and is_over_limit and is_current(entry, amount, now, zone):
+            key = parse_budget_key(entry.budget)
+            free = Millicredits(max(0, entry.window_limit - entry.window_used + amount))
+            refusal = Refusal(key, Millicredits(entry.window_limit), free, window_at(key.period, now, zone))
+            return ReservationCheck(reservations, refusal)
+    return ReservationCheck(reservations)
+
+
+def _still_open(known: Sequence[LedgerEntry]) -> list[LedgerEntry]:
     closed = {entry.closes for entry in known}
     still_open = [entry for entry in known if entry.kind == "reserve" and entry.entry_id not in closed]
     return sorted(still_open, key=lambda entry: str(entry.budget))
@@ -187,6 +216,16 @@ _OF_ATTEMPT: Final[Prepared[LedgerEntry]] = Prepared(
     lambda attempt_id: LedgerEntry.select().where(LedgerEntry.attempt == attempt_id).order_by(LedgerEntry.entry_id),
     LedgerEntry.attempt,
 )
+
+
+def _with_balances(attempt_id: Any, now: Any) -> Any:
+    used = BudgetWindow.reserved + BudgetWindow.spent
+    query: Any = LedgerEntry.select(LedgerEntry, used.alias("window_used"), limit_at(now).alias("window_limit"))
+    query = query.join(BudgetWindow, on=_is_window(LedgerEntry.budget, LedgerEntry.window_name))
+    return query.where(LedgerEntry.attempt == attempt_id).objects()
+
+
+_WITH_BALANCES: Final[Prepared[LedgerEntry]] = Prepared(_with_balances, LedgerEntry.attempt, BudgetWindow.extra_until)
 
 
 def entries(attempt_id: UUID) -> Sequence[LedgerEntry]:
@@ -291,7 +330,7 @@ def _closing(
     )
 
 
-def _is_window(budget: str, window_name: str) -> Any:
+def _is_window(budget: Any, window_name: Any) -> Any:
     return (BudgetWindow.budget == budget) & (BudgetWindow.window_name == window_name)
 
 
