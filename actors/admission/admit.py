@@ -12,6 +12,7 @@ from uuid import UUID
 
 from actors.admission.admission_pass import REJECTED_BY_POLICY, AdmissionPass, Shortage
 from actors.admission.budget_alerts import report_exhausted
+from actors.admission.fallback import is_local_without_reservation, refusal_in_outage
 from actors.admission.reservations import (
     defer,
     free_reservation,
@@ -51,7 +52,9 @@ reserve little of a budget. `admit_first_in_line` adds at most one for each tena
 
 def admit_at_once(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:
     """The common case, in as few statements as possible: nothing waits, and the job fits."""
-    is_local = context.engine_for(snapshot.job) is Engine.LOCAL
+    is_local = is_local_without_reservation(context, snapshot.job)
+    if is_local and refusal_in_outage(context, snapshot.job) is not None:
+        return False
     if not is_local and context.exhausted() is not None:
         return False
     try:
@@ -177,7 +180,8 @@ def _admit_next(context: Context, admission_pass: AdmissionPass, find_next: Call
 def _next_in_queue(context: Context, admission_pass: AdmissionPass) -> Job | None:
     """The next job to admit, skipping those that a budget refused before and still has no room for."""
     if context.engine_in_mode() is Engine.LOCAL:
-        return queue.next_waiting(admission_pass.blocked, free=True)
+        free = queue.Free.ALL if context.mode() is Mode.MOCK else queue.Free.NEW
+        return queue.next_waiting(admission_pass.blocked, free=free)
     while heads := queue.queue_heads(admission_pass.blocked):
         refused = _still_refused(context, heads)
         for job in heads:
@@ -212,7 +216,10 @@ def _still_refused(context: Context, heads: Sequence[Job]) -> dict[UUID, Refusal
 
 def _admit_or_refuse(context: Context, snapshot: Snapshot, admission_pass: AdmissionPass) -> None:
     job = snapshot.job
-    if context.engine_for(job) is Engine.LOCAL:
+    if is_local_without_reservation(context, job):
+        if (refusal := refusal_in_outage(context, job)) is not None:
+            _refused(context, snapshot, admission_pass, refusal)
+            return
         admit_job(context, snapshot, Provenance.MOCK)
     elif (unsent := queue.backlog().unsent) >= MAX_UNSENT and not admission_pass.ignores_backlog:
         admission_pass.blocked.paying = True

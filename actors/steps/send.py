@@ -13,6 +13,7 @@ from typing import Final, NamedTuple, Protocol
 from uuid import UUID
 
 from actors.admission.admit import admit_after, admit_if_waiting
+from actors.admission.fallback import waits_out_outage
 from actors.admission.reservations import begin_submission, follow_duplicate, plan_again, plan_before_paying
 from actors.context import Context, log
 from actors.permits import take_permit
@@ -77,6 +78,8 @@ MAX_REUPLOADS: Final[dict[type, int]] = {Missing: MAX_MISSING_FILE_REUPLOADS, Fo
 DUPLICATE_RECHECK: Final = timedelta(seconds=5)
 RESTORED_MESSAGE: Final = "The database was restored from a backup. Checking the provider's jobs to avoid paying twice."
 RESTORED_WAIT_S: Final = 15.0
+OUTAGE_MESSAGE: Final = "Waiting for LlamaParse. A backlog that waits for budget is not parsed locally in an outage."
+OUTAGE_WAIT_S: Final = 15.0
 MISCONFIGURED_WAIT_S: Final = 60.0
 """The retry delay while the API key is rejected or a setting is wrong."""
 
@@ -150,8 +153,11 @@ def _prepare_to_send(context: Context, snapshot: Snapshot) -> tuple[Attempt, Pro
     if attempt.provenance == Provenance.CACHED:
         plan_again(context, snapshot, attempt.attempt_id)  # An earlier release admitted it for a copy.
     elif context.engine_for(snapshot.job) is Engine.LOCAL or attempt.provenance == Provenance.MOCK:
-        parse_locally(context, snapshot, attempt, why="parsed locally")
-        admit_if_waiting(context)
+        if attempt.provenance == Provenance.REAL and waits_out_outage(context, snapshot.job):
+            records.postpone(snapshot.job, context.after(OUTAGE_WAIT_S), message=OUTAGE_MESSAGE, counts=False)
+        else:
+            parse_locally(context, snapshot, attempt, why="parsed locally")
+            admit_if_waiting(context)
     elif (account := context.exhausted()) is not None:
         handle_exhausted_credits(context, snapshot, attempt, account)
     elif context.provider is None:
@@ -413,7 +419,7 @@ def _handle_send_error(
 def _should_fall_back(context: Context, job: Job) -> bool:
     """Whether to use the local parser. The breakers are read again, because this failure may have opened one."""
     context.endpoints.invalidate()
-    return context.engine_for(job) is Engine.LOCAL
+    return context.engine_for(job) is Engine.LOCAL and not waits_out_outage(context, job)
 
 
 def _retry_later(context: Context, job: Job, attempt: Attempt, error: Transient) -> None:

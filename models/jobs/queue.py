@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from enum import Enum, auto
 from functools import cache
 from typing import Any, Final, NamedTuple
 from uuid import UUID
@@ -21,7 +22,7 @@ from domain.money.amounts import Millicredits
 from domain.money.budgets import BudgetKey, BudgetScope, Period
 from models.db.compiled_queries import Prepared, PreparedUpdate, padded
 from models.db.database import advisory_lock, database, is_postgres, reading, transaction, writing
-from models.tables import ALL_TENANTS, Attempt, Document, Job, TenantQueuePosition
+from models.tables import ALL_TENANTS, Attempt, Document, History, Job, TenantQueuePosition
 
 _LOCK: Final = 0x61646D69
 """The key of PostgreSQL's advisory lock for admission (an arbitrary constant)."""
@@ -47,6 +48,15 @@ class Blocked:
         """The tenants, users or tokens whose budgets have run out. `tenant` is as in `BudgetKey`."""
         exhausted = (key for key, free in self.room.items() if not free)
         return [key.internal_subject for key in exhausted if (key.scope, key.tenant) == (scope, tenant)]
+
+
+class Free(Enum):
+    """The jobs that an admission pass never skips, because they may be parsed locally. None has a mode of its own."""
+
+    ALL = auto()
+    """In local mode."""
+    NEW = auto()
+    """In an outage in hybrid mode: those that are not deferred."""
 
 
 @contextmanager
@@ -126,15 +136,15 @@ def record_admitted(job: Job) -> None:
     _REACHED.run(job.priority, ALL_TENANTS, job.queue_rank or 1)
 
 
-def next_waiting(blocked: Blocked, *, free: bool = False) -> Job | None:
+def next_waiting(blocked: Blocked, *, free: Free | None = None) -> Job | None:
     """The next job to admit that is not blocked, with its document."""
     return next(iter(queue_heads(blocked, free=free)), None)
 
 
-def queue_heads(blocked: Blocked, *, free: bool = False) -> Sequence[Job]:
+def queue_heads(blocked: Blocked, *, free: Free | None = None) -> Sequence[Job]:
     """The next job to admit, and the first job waiting for each budget, in order and without blocked jobs.
 
-    `free` means that jobs are parsed locally and cost nothing, unless their submission chose a mode.
+    With `free`, only the next job is returned.
     """
     if blocked.all_billable and not free:
         return ()
@@ -143,7 +153,7 @@ def queue_heads(blocked: Blocked, *, free: bool = False) -> Sequence[Job]:
         if first is None or first.waits_for is None or free:
             return () if first is None else (first,)
     query = _waiting()
-    pays_nothing = Job.mode.is_null() if free else Value(False)
+    pays_nothing = _may_be_free(free)
     if blocked.all_billable:
         query = query.where(pays_nothing)
     if tenants := blocked.exhausted_subjects(BudgetScope.TENANT):
@@ -159,6 +169,14 @@ def queue_heads(blocked: Blocked, *, free: bool = False) -> Sequence[Job]:
     if partly:
         query = query.where(_all_of(partly))
     return query[:1] if free else _first_of_each(query, blocked)
+
+
+def _may_be_free(free: Free | None) -> Any:
+    if free is None:
+        return Value(False)
+    if free is Free.NEW:
+        return Job.mode.is_null() & (Job.state != JobState.DEFERRED)
+    return Job.mode.is_null()
 
 
 def _all_of(conditions: Sequence[Any]) -> Any:
@@ -391,6 +409,12 @@ def _first_refused_by(budgets: int) -> Prepared[Job]:
     # Without ORDER BY, PostgreSQL scans finished jobs until it finds a waiting one.
     first = Job.select(Job.job_id).where(Job.queue_rank.is_null(False)).order_by(Job.waits_for).limit(1)
     return Prepared(lambda *names: first.where(Job.waits_for.in_(names)), *[Job.waits_for] * budgets)
+
+
+def was_deferred(job: Job) -> bool:
+    """True if a job has been deferred at some time."""
+    with reading():
+        return History.select().where(History.job_id == job.job_id, History.after == JobState.DEFERRED).exists()
 
 
 def queue_position(job: Job) -> int:
