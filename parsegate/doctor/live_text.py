@@ -82,11 +82,11 @@ def probe_markdown_picture(session: LiveRun, settle_s: float) -> Observation:
 def _judge_picture(parsed: ParsedDocument) -> Observation:
     text = _without_whitespace(parsed.text)
     if picture_base64()[BASE64_EXCERPT] in text:
-        message = "a picture's Base64 comes back as text, so it is billed as text, which quotes leave out"
-        return Observation("as_text", message, f"{_PARSE_LOCALLY}, and {REPORT_ADVICE}")
+        message = "a picture's Base64 comes back as text, so it is billed as text"
+        return Observation("as_text", message, f"quotes assume this; to avoid the cost, {_PARSE_LOCALLY}")
     if _without_whitespace(LAST_SENTENCE) in text:
         message = "a picture's Base64 is not in the text, so it is not billed as text"
-        return Observation("not_as_text", message, "quotes assume this, so change nothing")
+        return Observation("not_as_text", message, f"quotes for such files are too high, so {REPORT_ADVICE}")
     message = "the text has neither the picture's Base64 nor the sentence after it"
     return Observation("text_missing", message, f"{_PARSE_LOCALLY}, and {REPORT_ADVICE}")
 

@@ -108,13 +108,14 @@ def _estimate_text_format(content: BinaryIO, filename: str, kind: FileKind, head
         return estimate_html(raw, scale=scale, as_spreadsheet=is_spreadsheet)
     if is_spreadsheet:
         return estimate_delimited(raw, scale=scale)
-    return estimate_text(raw, counts_base64=not _has_inline_pictures(content, filename, kind), scale=scale)
+    return estimate_text(raw, counts_base64=not _has_inline_pictures(content, filename), scale=scale)
 
 
-def _has_inline_pictures(content: BinaryIO, filename: str, kind: FileKind) -> bool:
-    """Whether the provider is assumed to draw a text's Base64 as pictures. In any other text, it is billed."""
-    if kind == "markdown":
-        return True
+def _has_inline_pictures(content: BinaryIO, filename: str) -> bool:
+    """Whether the provider is assumed to draw a text's Base64 as pictures. In any other text, it is billed.
+
+    No live bill has shown that it draws those of Markdown, so they are priced as text, which is the higher figure.
+    """
     is_markup = is_word_xml(content) or is_html_export(content, filename)
     return is_markup and not _is_billed_as_source(content, filename)
 

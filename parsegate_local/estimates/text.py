@@ -51,7 +51,7 @@ def strip_inline_files(markup: str) -> str:
 
 
 def _strip_inline_pictures(text: str) -> str:
-    """Remove the pictures of Markdown, HTML and Word's XML."""
+    """Remove the pictures of HTML and Word's XML."""
     text = _INLINE_PICTURE.sub(r"\g<before>", text)
     return _BASE64_LINES.sub("", text) if _WORD_PICTURE.search(text) else text
 

@@ -72,7 +72,6 @@ def test_paragraph_formats_start_pages_in_an_old_word_file():
     a_doc=samples.doc("Dear Sir\x01\r"),
     a_rtf=r"{\rtf1{\fonttbl{\f0 Arial;}} Dear Sir{\pict\jpegblip " + PHOTO.hex() + "}}",
     a_html=f'<html><script>{"x = 1; " * 50_000}</script><p>Dear Sir</p><img src="{INLINE_PHOTO}"></html>',
-    a_md=f"Dear Sir\n\n![photo]({INLINE_PHOTO})",
     a_epub=samples.epub(["<p>Dear Sir</p>"]),
     a_pages=archive({"Index/Document.iwa": "x" * 6000, "Data/photo.jpg": PHOTO}),
     markup_docx=docx("<w:p>" + '<w:r><w:rPr><w:rFonts w:ascii="Arial"/></w:rPr><w:t>a</w:t></w:r>' * 1000 + "</w:p>"),
@@ -192,6 +191,9 @@ def test_base64_counts_in_text_that_is_uploaded_as_its_source(name, content):
     invoice_xml=f'<?xml version="1.0"?><invoice><p>Paid</p><scan src="{INLINE_PHOTO}"/></invoice>',
     unnamed=f'<?xml version="1.0"?><scan src="{INLINE_PHOTO}"/>',
     shown_html=f"<pre>{INLINE_PHOTO}</pre>",
+    notes_md=f"![Boiler]({INLINE_PHOTO})",
+    reference_md=f"![][boiler]\n\n[boiler]: <{INLINE_PHOTO}>",
+    tag_md=f"<img src='{INLINE_PHOTO}'>",
     attached_md=f"[Invoice]({INLINE_PHOTO.replace('image/jpeg', 'application/pdf')})",
     code_md=f'```json\n{{"logo": "{INLINE_PHOTO}"}}\n```',
     word_txt=WORD_2003_XML,
@@ -205,11 +207,8 @@ def test_base64_counts_as_text(name, content):
 
 
 @cases(
-    notes_md=f"![Boiler]({INLINE_PHOTO})",
-    reference_md=f"![][boiler]\n\n[boiler]: <{INLINE_PHOTO}>",
-    untyped_md=f"![Boiler]({INLINE_PHOTO.replace('image/jpeg', '')})",
-    capitals_md=f"![Boiler]({INLINE_PHOTO.replace('image/jpeg', 'Image/JPEG')})",
-    tag_md=f"<img src='{INLINE_PHOTO}'>",
+    untyped_doc=f"<div><img src='{INLINE_PHOTO.replace('image/jpeg', '')}'></div>",
+    capitals_doc=f"<div><img src='{INLINE_PHOTO.replace('image/jpeg', 'Image/JPEG')}'></div>",
     styled_html=f'<p style="background: url({INLINE_PHOTO})">Boiler</p><img srcset="a.png 1x, {INLINE_PHOTO} 2x">',
     page_html=f'<img src="{INLINE_PHOTO}">',
     page_doc=f'<html><img src="{INLINE_PHOTO}"></html>',
@@ -220,5 +219,5 @@ def test_base64_counts_as_text(name, content):
     utf16_xml=WORD_2003_XML.encode("utf-16"),
     package_xml=f'<?xml version="1.0"?>\n<pkg:package a="b"><pkg:binaryData>{PHOTO_LINES}</pkg:binaryData>',
 )
-def test_the_inline_pictures_of_html_markdown_and_word_do_not_count(name, content):
+def test_the_inline_pictures_of_html_and_word_do_not_count(name, content):
     assert counted(content, name).pages == 1
