@@ -1,80 +1,82 @@
-"""Finds the budgets that were set in a trial and do not apply to live work."""
+"""Copies the budgets that were set in a trial to the live data, before that pays for anything."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from decimal import Decimal
+from typing import Final
+from zoneinfo import ZoneInfo
 
-from peewee import SQL, Database
+from peewee import SQL, DatabaseError
 
-from domain.money.amounts import to_credits
-from domain.money.budgets import CHANGED_BY_SETTING, GLOBAL_DAY, BudgetKey, BudgetScope, parse_budget_key
-from domain.settings import Settings
-from models.db.database import database, reading
-from models.db.startup import database_url
-from models.money.budgets import is_placeholder
-from models.tables import Budget
+from domain.errors import ParsegateError, StoreUnavailable
+from domain.money.amounts import Millicredits, format_credits_with_unit, format_usd
+from domain.money.budgets import GLOBAL_DAY, BudgetScope, parse_budget_key
+from models.admin.runtime_settings import find_setting, put_setting
+from models.db.database import reading, server_now, transaction
+from models.money.budgets import set_budget
+from models.money.ledger import lock_exclusively
+from models.tables import Budget, Job
 from models.trial.databases import Databases
-from models.trial.open_data import is_trial
+
+_DONE: Final = "trial_budgets_copied"
+"""The setting which records that the live data has had its one copy, even if that was empty."""
 
 
-@dataclass(frozen=True)
-class TrialBudget:
-    """A trial's budget, with its limit as `parsegate budget set` takes it."""
-
-    key: BudgetKey
-    limit: str
+class UnreadableTrial(StoreUnavailable):
+    """The trial's database cannot be read."""
 
 
-def find_budgets_left_in_trial(settings: Settings) -> list[TrialBudget]:
-    """List the limits that were set in the trial, and that the live data lacks or exceeds.
+def copy_budgets_once(databases: Databases, zone: ZoneInfo) -> list[str]:
+    """Copy the trial's limits to the open live data, unless that was done or it has a paid job. Describe each copy.
 
-    The open database is the live one, or the trial's if there is no live data yet. A budget that was later set in the
-    live data is left out, whatever its limit.
+    The global daily budget stays behind, because live work requires its own setting. So do increases and spending.
+
+    Raises:
+        UnreadableTrial: nothing was copied, and the next call tries again.
     """
-    if is_trial():
-        trial = [row for row in _read_budgets(database.obj) if not _is_set_at_live_start(row, settings)]
-        live = {}
-    else:
-        trial = _read_trial_aside(settings)
-        live = {row.budget: row for row in _read_budgets(database.obj)}
-    missing = [row for row in trial if row.changed_by != CHANGED_BY_SETTING and _is_missing(row, live.get(row.budget))]
-    return [TrialBudget(parse_budget_key(row.budget), _format_limit(row)) for row in missing]
-
-
-def _is_set_at_live_start(row: Budget, settings: Settings) -> bool:
-    """True for a budget that the first live start takes from the settings, or carries over with its token."""
-    is_configured = row.budget == str(GLOBAL_DAY) and settings.budget_is_set
-    return is_configured or parse_budget_key(row.budget).scope is BudgetScope.TOKEN
+    with reading():
+        if find_setting(_DONE) is not None:
+            return []
+        has_paid_job = Job.select().where(Job.cost > 0, ~Job.simulated).exists()
+    trial = [] if has_paid_job else _read_trial(databases)
+    with transaction():
+        lock_exclusively()  # Processes start together.
+        if find_setting(_DONE) is not None:
+            return []
+        now = server_now()
+        live = {row.budget: row for row in Budget.select().where(~Budget.inherited)}
+        missing = [row for row in trial if _is_missing(row, live.get(row.budget))]
+        for row in missing:
+            amount = None if row.amount is None else Millicredits(row.amount)
+            usd = None if row.usd is None else Decimal(row.usd)
+            set_budget(parse_budget_key(row.budget), amount, initiator=row.changed_by, now=now, zone=zone, usd=usd)
+        put_setting(_DONE, True, "parsegate", now)
+    return [f"{row.budget}: {_format_limit(row)}" for row in missing]
 
 
 def _is_missing(trial: Budget, live: Budget | None) -> bool:
+    """True if the live data lacks a limit or has a higher one. One that was set there later wins."""
     if live is None:
         # Unlimited is the same as absent, unless it exempts a user from each-user.
         return trial.amount is not None or parse_budget_key(trial.budget).scope is BudgetScope.USER
     is_looser = trial.amount is not None and (live.amount is None or live.amount > trial.amount)
-    is_set_since = live.changed_by != CHANGED_BY_SETTING and live.changed_at > trial.changed_at
-    return is_looser and not is_set_since
+    return is_looser and live.changed_at <= trial.changed_at
 
 
 def _format_limit(row: Budget) -> str:
     if row.amount is None:
         return "unlimited"
-    return row.usd or f"{to_credits(row.amount).normalize():f}credits"
+    return format_credits_with_unit(row.amount) if row.usd is None else format_usd(Decimal(row.usd))
 
 
-def _read_trial_aside(settings: Settings) -> list[Budget]:
-    databases = Databases(database_url(settings))
-    if not databases.has_trial():
-        return []
+def _read_trial(databases: Databases) -> list[Budget]:
+    """Read the budgets that have a limit of their own. A trial's tables are upgraded only when it is used."""
     source = databases.connect_to_trial()
     try:
-        return _read_budgets(source)
+        with reading(), source.atomic():
+            rows = list(Budget.select(SQL("*")).order_by(Budget.budget).execute(source))
+    except (ParsegateError, DatabaseError) as error:
+        raise UnreadableTrial(f"The trial's budgets could not be read, so they do not apply: {error}") from error
     finally:
         source.close()
-
-
-def _read_budgets(source: Database) -> list[Budget]:
-    """Read the budgets that have a limit of their own. A trial's tables are upgraded only when it is used."""
-    with reading(), source.atomic():
-        rows = list(Budget.select(SQL("*")).order_by(Budget.budget).execute(source))
-    return [row for row in rows if not row.inherited and not is_placeholder(row)]
+    return [row for row in rows if not row.inherited and row.budget != str(GLOBAL_DAY)]

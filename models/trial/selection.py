@@ -13,6 +13,7 @@ from domain.settings import Settings
 from models.db.database import advisory_lock, transaction
 from models.db.startup import configured_store_url, database_url, wait_for
 from models.storage.store import WORKER_PATIENCE_S, Store
+from models.trial.budgets import UnreadableTrial, copy_budgets_once
 from models.trial.databases import Databases
 from models.trial.files import move_files_aside
 from models.trial.marker import DataSet, Marker, read_marker, write_marker
@@ -60,6 +61,9 @@ def open_data_for(settings: Settings, provider: Provider | None) -> Databases:
         with databases.switch_lock():
             marker = _switch(settings, databases, provider)
     _open(databases, marker, marker.current)
+    has_key = provider is not None and provider.url is not None
+    if has_key and marker.current is DataSet.LIVE and databases.has_trial():
+        _take_over_budgets(settings, databases)
     return databases
 
 
@@ -205,6 +209,18 @@ def _carry_tokens(settings: Settings, databases: Databases, *, to: DataSet) -> N
         databases.open_trial()
         replace_tokens(tokens, settings.budget_timezone)
         databases.open_configured()
+
+
+def _take_over_budgets(settings: Settings, databases: Databases) -> None:
+    """Give the live data the trial's budgets, and say so. A trial that cannot be read must not stop live work."""
+    try:
+        copied = copy_budgets_once(databases, settings.budget_timezone)
+    except UnreadableTrial as error:
+        print(f"warning: {error}", file=sys.stderr, flush=True)
+        return
+    if copied:
+        heading = "Copied the trial's budgets to the live data. Change them with 'parsegate budget set':"
+        print(heading, *copied, sep="\n  ", file=sys.stderr, flush=True)
 
 
 def _move_trial_aside(settings: Settings, databases: Databases, target: Marker) -> Marker:

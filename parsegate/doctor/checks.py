@@ -45,7 +45,6 @@ from parsegate.doctor.broker_checks import check_broker, check_policies, check_w
 from parsegate.doctor.findings import Finding, run_check
 from parsegate.doctor.postgresql_checks import check_postgresql
 from parsegate.doctor.store_checks import check_store
-from parsegate.doctor.trial_budgets import LEFT_IN_TRIAL, commands_for_trial_budgets
 from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import DeadlineTransport
 from parsegate.runtime.data_folder import check_database_file, read_line, read_secret_keys, with_secret_key
@@ -95,7 +94,6 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
             yield Finding("local work", True, leaving)
         yield from _check_shared_settings(settings)
         yield from _check_ledger()
-        yield from _check_trial_budgets(settings)
         yield _check_clock_skew()
         yield from _check_restore(settings)
         yield run_check(
@@ -293,15 +291,6 @@ def _check_ledger() -> Iterator[Finding]:
         yield Finding("ledger", False, f"{len(problems) - MAX_LEDGER_FINDINGS} more inconsistencies were found.")
     if not problems:
         yield Finding("ledger", True, "every balance is the sum of its entries")
-
-
-def _check_trial_budgets(settings: Settings) -> Iterator[Finding]:
-    """Warn of budgets that live work lacks, also before its first start. A check of the trial itself does not."""
-    if is_trial() and wanted_data(settings) is not DataSet.LIVE:
-        return
-    if commands := commands_for_trial_budgets(settings):
-        fix = "\n  ".join(["while the live server runs, set them with:", *commands])
-        yield Finding("budgets", True, LEFT_IN_TRIAL, fix, is_warning=True)
 
 
 def _check_clock_skew() -> Finding:

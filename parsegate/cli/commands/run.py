@@ -284,16 +284,6 @@ def print_mode(settings: Settings, *, simulator: bool = False) -> None:
     click.echo(f"mode {mode_name(effective.mode.value)} ({source}): {description}", err=True)
     if is_trial():
         click.echo("trial data: jobs, results and spending are simulated, and kept apart from live work", err=True)
-    else:
-        _print_trial_budgets(settings)
-
-
-def _print_trial_budgets(settings: Settings) -> None:
-    """Name the budgets that stayed behind in the trial. Tokens carry over, so people expect budgets to do so too."""
-    from parsegate.doctor.trial_budgets import LEFT_IN_TRIAL, commands_for_trial_budgets
-
-    if commands := commands_for_trial_budgets(settings):
-        click.echo("\n  ".join([f"warning: {LEFT_IN_TRIAL}. To set them, run:", *commands]), err=True)
 
 
 def _warn_of_local_work(settings: Settings) -> None:

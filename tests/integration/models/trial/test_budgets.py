@@ -1,25 +1,27 @@
-"""The live start and `doctor` name the budgets that stayed behind in the trial."""
+"""The first live start with an API key copies the trial's budgets, once."""
 
-import shlex
 from decimal import Decimal
 
 import pytest
 
+from domain.job.states import JobState
 from domain.money.amounts import Millicredits
-from domain.money.budgets import parse_budget_key
+from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from gateway.dependencies import host_now
 from models.admin.tokens import TokenScope, create_token
-from models.db.database import close_connection, database
-from models.money.budgets import set_budget
+from models.db.database import database
+from models.db.startup import configure_budget
+from models.money.budgets import list_balances, set_budget
 from models.trial.marker import DataSet
-from parsegate.cli.commands.run import print_mode
-from parsegate.doctor.checks import run_checks
+from models.trial.selection import Provider
 from tests.support.data_sets import LIVE, TRIAL, Installation
 from tests.support.database import KINDS, state_of
 from tests.support.money import ZONE, limit, reserve_credits
 from tests.support.world import world_of
 
-EXPECTED = [("2.50", "each-user/day"), ("70credits", "tenant:Acme Ltd/month"), ("unlimited", "user:ada/day")]
+WITHOUT_KEY = Provider(DataSet.LIVE)
+OF_TOKEN = {"token:app/day": 9000}
+COPIED = {"each-user/day": 2_000_000, "tenant:Acme Ltd/month": 1000, "user:ada/day": None, "global/month": 500_000}
 
 
 @pytest.fixture(params=KINDS)
@@ -31,50 +33,92 @@ def site(request, simulator, tmp_path):
         create_token("app", TokenScope.SUBMIT, now=host_now())
         each_user = parse_budget_key("each-user/day")
         set_budget(each_user, Millicredits(2_000_000), initiator="test", now=host_now(), zone=ZONE, usd=Decimal("2.50"))
-        for name, credits in {"tenant:Acme Ltd/month": 70, "user:ada": None, "tenant:x": None, "token:app": 9}.items():
+        credits_of = {"tenant:Acme Ltd/month": 1, "user:ada": None, "tenant:x": None, "token:app": 9}
+        for name, credits in (credits_of | {"global/day": 40, "global/month": 500}).items():
             limit(parse_budget_key(name), credits)
         reserve_credits(1, user_id="11111111-2222-4333-8444-555555555555")
         yield site
 
 
-def commands_in(text):
-    """The amount and budget of each `budget set` command."""
-    commands = [shlex.split(line) for line in text.splitlines() if line.strip().startswith("parsegate budget set")]
-    return sorted((amount, budget) for *_, amount, _, budget in commands)
+def limits():
+    return {str(balance.key): balance.amount for balance in list_balances(host_now(), ZONE)}
 
 
-def at_start(site, provider, capsys):
-    site.start(provider)
-    print_mode(site.settings)
-    return commands_in(capsys.readouterr().err)
+def test_the_first_start_with_a_key_copies_and_names_the_budgets(site, capsys):
+    site.start(LIVE)
+
+    assert limits() == COPIED | OF_TOKEN
+    output = capsys.readouterr().err
+    assert [name for name in (*COPIED, str(GLOBAL_DAY)) if name in output] == list(COPIED)
+    assert {balance.used for balance in list_balances(host_now(), ZONE)} == {0}
+    assert Decimal("2.50") in {balance.usd for balance in list_balances(host_now(), ZONE)}
 
 
-def test_the_live_start_names_each_budget_until_it_is_set(site, capsys):
-    assert at_start(site, TRIAL, capsys) == []
-    assert at_start(site, LIVE, capsys) == EXPECTED
-    limit(parse_budget_key("tenant:Acme Ltd/month"), None)
-    limit(parse_budget_key("user:ada"), 1)
-    assert at_start(site, LIVE, capsys) == EXPECTED[:1]
+def test_a_copied_budget_limits_live_work(site):
+    site.start(LIVE)
+    configure_budget(site.settings, host_now())
+
+    assert site.world.run_until(site.world.submit_sample(tenant="Acme Ltd")).state == JobState.REJECTED
+    assert site.world.stats()["credits_billed"] == 0
 
 
-def test_a_token_limit_that_was_lowered_in_the_trial_is_named(site, capsys):
+def test_later_changes_in_the_trial_stay_there(site, capsys):
     site.start(LIVE)
     site.start(TRIAL)
-    limit(parse_budget_key("token:app"), 3)
-    assert ("3credits", "token:app/day") in at_start(site, LIVE, capsys)
+    limit(parse_budget_key("tenant:new"), 0)
+    limit(parse_budget_key("global/month"), 0)
+    capsys.readouterr()
 
-
-def test_a_trial_of_an_earlier_release_is_read_without_upgrading_it(site, capsys):
     site.start(LIVE)
+
+    assert (limits(), capsys.readouterr().err) == (COPIED | OF_TOKEN, "")
+
+
+def test_a_start_without_a_key_leaves_the_copy_for_later(site):
+    site.start(WITHOUT_KEY)
+    assert limits() == OF_TOKEN
+    site.start(TRIAL)
+    limit(parse_budget_key("token:app"), 3)
+
+    site.start(LIVE)
+
+    assert limits() == COPIED | {"token:app/day": 3000}
+
+
+def test_a_limit_that_was_set_in_the_live_data_since_is_kept(site):
+    site.start(WITHOUT_KEY)
+    limit(parse_budget_key("global/month"), 900)
+
+    site.start(LIVE)
+
+    assert limits() == COPIED | OF_TOKEN | {"global/month": 900_000}
+
+
+def test_live_data_with_a_paid_job_gets_no_copy(site):
+    site.start(WITHOUT_KEY)
+    configure_budget(site.settings, host_now())
+    assert site.parse().cost > 0
+
+    site.start(LIVE)
+
+    assert limits() == OF_TOKEN | {str(GLOBAL_DAY): None}
+
+
+def test_a_trial_of_an_earlier_release_is_read_without_upgrading_it(site):
+    site.start(WITHOUT_KEY)
     site.read(DataSet.TRIAL)
     database.execute_sql("ALTER TABLE budget DROP COLUMN inherited")
-    assert set(EXPECTED) <= set(at_start(site, LIVE, capsys))
+
+    site.start(LIVE)
+
+    assert COPIED.items() <= limits().items()
 
 
-@pytest.mark.parametrize("has_gone_live", [False, True])
-def test_doctor_warns_without_failing(site, has_gone_live):
-    if has_gone_live:
-        site.start(LIVE)
-    close_connection()
-    finding = next(finding for finding in run_checks(site.settings, []) if finding.name in {"budgets", "clocks"})
-    assert (finding.ok, finding.is_warning, commands_in(finding.fix)) == (True, True, EXPECTED)
+def test_a_trial_that_cannot_be_read_does_not_stop_live_work(site, capsys):
+    site.start(WITHOUT_KEY)
+    site.read(DataSet.TRIAL)
+    database.execute_sql("ALTER TABLE budget RENAME TO damaged")
+
+    site.start(LIVE)
+
+    assert (limits(), "warning" in capsys.readouterr().err) == (OF_TOKEN, True)
