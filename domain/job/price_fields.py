@@ -15,7 +15,16 @@ from domain.settings import Mode, Routing
 from domain.spelling import canonical_name, parse_boolean
 from domain.wire.strict_json import parse_json
 
-_SUBMISSION_FIELDS: Final = {"tier", "options", "split", "routing", "mode", "configuration", "dry_run"}
+_SUBMISSION_FIELDS: Final = {
+    "tier",
+    "options",
+    "split",
+    "routing",
+    "default_routing",
+    "mode",
+    "configuration",
+    "dry_run",
+}
 _LOCAL_FIELDS: Final = {"keep_local", "only_if_local", "upload_local", "documents_only"}
 _DOCUMENT_FIELDS: Final = {"file", "file_id", "source", "source_url", "input_url"}
 _PAGE_FIELDS: Final = {"pages", "max_pages", "target_pages"}
@@ -50,6 +59,7 @@ def price_terms(
 ) -> dict[str, Any]:
     """The value that each price field has for a job, as `refuse_ignored` takes them."""
     terms = {"tier": tier, "options": options, "split": split, "routing": routing, "mode": mode}
+    terms["default_routing"] = routing
     return {**options, **(options.get("page_ranges") or {}), **terms}
 
 

@@ -58,7 +58,7 @@ CallbackText = Annotated[
 
 _NOT_IN_FINGERPRINT: Final = {
     *("document_id", "correlation_id"),
-    *("keep_local", "only_if_local", "upload_local", "documents_only"),
+    *("keep_local", "only_if_local", "upload_local", "documents_only", "default_routing"),
 }
 """A repeat may differ in these. The commands add some by themselves, which must not make a repeat a conflict."""
 _EXTENSION = re.compile(r"[a-z0-9]{1,10}")
@@ -87,6 +87,8 @@ class Submission(BaseModel):
         correlation_id: an id that is included in the job's log lines and events.
         split: parse the document in page ranges as the budget allows, if it does not fit at once.
         routing: `auto` parses easy pages and files locally, for free. Defaults to `PARSEGATE_ROUTING`.
+        default_routing: replaces the server's `PARSEGATE_ROUTING`. Unlike `routing`, it does not make a repeated
+            request a different one. The commands send `auto` if that is their own setting.
         callback_url: the URL that receives this document's events.
         keep_local: choose local mode. Unlike `mode`, it does not make a repeated request a different one.
         only_if_local: refuse the submission unless the server is in local mode, and keep the job local if it is.
@@ -115,6 +117,7 @@ class Submission(BaseModel):
     metadata: Metadata = Field(default_factory=dict)
     split: bool = Field(default=False, strict=True)
     routing: Annotated[Routing | None, spelled_as(Routing)] = None
+    default_routing: Annotated[Routing | None, spelled_as(Routing)] = None
     keep_local: bool = Field(default=False, strict=True)
     only_if_local: bool = Field(default=False, strict=True)
     upload_local: bool = Field(default=False, strict=True)
@@ -170,9 +173,9 @@ class Submission(BaseModel):
 
     @property
     def effective_routing(self) -> Routing:
-        """The request's own routing, or else the default."""
+        """The request's own routing, or else its default, or else the receiver's."""
         settings = self._receiver_settings
-        return self.routing or (Routing.PROVIDER if settings is None else settings.routing)
+        return self.routing or self.default_routing or (Routing.PROVIDER if settings is None else settings.routing)
 
     @property
     def document_uuid(self) -> UUID:

@@ -13,6 +13,7 @@ import click
 
 from domain.job.local_only import with_intended_local_only_tag
 from domain.money.pricing import TIERS
+from domain.settings import Routing, read_settings
 from domain.wire.strict_json import check_text, parse_json
 from parsegate.cli.commands.parameters import Choice
 
@@ -86,7 +87,7 @@ _OPTIONS: Final = (
     click.option(
         "--routing",
         type=Choice(["provider", "auto"]),
-        help="auto parses easy pages and files locally, for free. Default: the server's PARSEGATE_ROUTING.",
+        help="auto parses easy pages and files locally, for free. Default: PARSEGATE_ROUTING, here or on the server.",
     ),
     click.option("--options", type=ParseOptions(), help="LlamaParse options: a JSON object, or a file with one."),
     click.option(
@@ -109,12 +110,18 @@ _OPTIONS: Final = (
 
 
 def submission_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add the shared flags to a command, which receives them as one argument, `fields`, from `request_fields`."""
+    """Add the shared flags to a command, which receives them as one argument, `fields`, from `request_fields`.
+
+    The fields also have the command's own `PARSEGATE_ROUTING=auto`, which a running server may lack.
+    """
 
     @functools.wraps(command)
     def with_fields(**arguments: Any) -> Any:
         flags = {name: arguments.pop(name) for name in inspect.signature(request_fields).parameters}
-        return command(fields=request_fields(**flags), **arguments)
+        fields = request_fields(**flags)
+        if "routing" not in fields and read_settings().routing is Routing.AUTO:
+            fields["default_routing"] = Routing.AUTO.value
+        return command(fields=fields, **arguments)
 
     decorated: Callable[..., Any] = with_fields
     for option in reversed(_OPTIONS):

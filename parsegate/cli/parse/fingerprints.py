@@ -21,9 +21,10 @@ from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
 
 LABEL_FIELDS: Final = frozenset(
-    {"tags", "metadata", "priority", "document_id", "user_id", "mode", "keep_local", "documents_only"}
+    {"tags", "metadata", "priority", "document_id", "user_id"}
+    | {"mode", "keep_local", "documents_only", "default_routing"}
 )
-"""Request fields whose change parses nothing again. They do not affect the result, or `Origin` accounts for them."""
+"""Request fields whose change parses nothing again. They do not affect the result, or are accounted for elsewhere."""
 _VARIED_FIELDS: Final = frozenset({"options", "routing", "split"})
 _ROUTINGS: Final = (None, Routing.PROVIDER, Routing.AUTO)
 _TYPES_SHOWN_BY_CONTENT: Final = frozenset({"pdf", "docx", "xlsx", "pptx", "png", "jpg", "tiff"})
