@@ -118,8 +118,8 @@ def compare(
                     steps.plan, settings, manifest, console, excluded, simulator=simulator, dry_run=dry_run
                 )
                 run = stack.enter_context(planning)
-                run.note_ignored_settings(fields, is_routed=False)
                 prices = steps.show_price(run.server, run.earlier.prices())
+                run.check_own_budget(lambda _: steps.jobs.price(run.server), dry_run=dry_run)
                 if not dry_run and output is not None:
                     run.start_work()
                     is_complete = steps.compare(run, prices, output)

@@ -10,6 +10,7 @@ import contextlib
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from decimal import Decimal
 from typing import Any, Final
 
 from domain.errors import ADD_CREDITS, NO_CREDITS
@@ -23,10 +24,12 @@ from parsegate.cli.parse.actions import Action, Decision, Reason
 from parsegate.cli.parse.fingerprints import Fingerprints
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.jobs import Jobs
+from parsegate.cli.parse.joined_server import PlanPrice
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import Writer
 from parsegate.cli.parse.plan import Plan, Task
 from parsegate.cli.parse.planned_run import PlannedRun
+from parsegate.cli.parse.quote import check_fields, price_plan
 from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import Report
 from parsegate.cli.parse.server import Server
@@ -63,18 +66,31 @@ class PageJobs:
         self._sample = sample
         self._manifest = manifest
         self._by_task: dict[Task, Jobs] = {}
+        self._fields = fields
+        self._page_fields: dict[Task, Mapping[str, Any]] = {}
         writer = Writer(manifest, server.client, FORMATS)
         for page in sample:
             selection = {} if page.is_whole_file else {"options": {"page_ranges": {"target_pages": str(page.number)}}}
             page_fields = {**fields, **selection}
             jobs = Jobs(server, manifest, writer, page_fields, retry_all=False, is_routed=False)
-            self._by_task[_task(page, page_fields)] = jobs
+            task = _task(page, page_fields)
+            self._by_task[task] = jobs
+            self._page_fields[task] = page_fields
 
     def plan(self, inputs: Sequence[Input]) -> Plan:
         """Every page is submitted, and its key brings back any earlier job."""
         decisions = dict.fromkeys(self._by_task, Decision(Action.SUBMIT, Reason.NO_JOB))
         keys = [jobs.key(task) for task, jobs in self._by_task.items()]
         return Plan({item.source for item in inputs}, decisions, keys)
+
+    def price(self, server: Server) -> PlanPrice:
+        """Price the sampled pages that the server does not have yet."""
+        sample = check_fields(server.client, self._fields)
+        usd = Decimal(0)
+        for task, fields in self._page_fields.items():
+            decisions = {task: Decision(Action.SUBMIT, Reason.NO_JOB)}
+            usd += price_plan(server.client, decisions, fields, sample, with_routing=False).usd
+        return PlanPrice(usd)
 
     def carry_out(self, run: PlannedRun) -> ProviderResults:
         """Run a job for each page. Raises the client's error if the server is lost."""

@@ -6,6 +6,7 @@ import os
 import signal
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -30,7 +31,7 @@ from parsegate.cli.parse.paid_results import discard_replaced, set_aside
 from parsegate.cli.parse.plan import LocalInputs, Plan, Planner, Version, read_inputs
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.printing import check_single, output_folder, print_result
-from parsegate.cli.parse.quote import check_fields, is_routed, quote_lines
+from parsegate.cli.parse.quote import check_fields, is_routed, price_plan, quote_lines
 from parsegate.cli.parse.renewal import RENEWAL_WARNINGS
 from parsegate.cli.parse.report import TRUNCATED_SOURCE_WARNING, Report
 from parsegate.cli.parse.server import Server
@@ -200,7 +201,6 @@ class _Steps:
 
     def show_price(self, run: PlannedRun) -> None:
         """Show the price of the plan, and of the earlier jobs that go on."""
-        run.note_ignored_settings(self.fields, is_routed=is_routed(self.sample))
         with self.report.progress("Pricing"):
             continued = run.earlier.prices()
         lines = list(
@@ -210,6 +210,9 @@ class _Steps:
         )
         for line in lines:
             self.report.say(line)
+        price = partial(price_plan, run.server.client, run.plan.decisions, self.fields, self.sample)
+        with self.report.progress("Pricing"):
+            run.check_own_budget(price, dry_run=self.dry_run)
         if not self.dry_run:
             return
         if not lines:

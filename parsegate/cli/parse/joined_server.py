@@ -1,27 +1,50 @@
-"""Compares a command's settings with those of the server that it finds running on its data folder.
+"""Keeps a command to its own daily budget on a server that it finds running on its data folder.
 
-That server keeps its own settings, so the command could spend more than it would alone.
+That server enforces only its own limit, so the command could spend more than it would alone.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from dataclasses import dataclass
 from decimal import Decimal
-from typing import Any, Final
 
 from domain.money.amounts import format_usd
 from domain.money.budgets import CHANGED_BY_SETTING, GLOBAL_DAY
-from domain.settings import Routing, Settings
+from domain.settings import Settings
 from parsegate_client import Client
 
-LACKS_ROUTING: Final = (
-    "The running server was started without PARSEGATE_ROUTING=auto, so this run pays for easy pages too. "
-    "To parse those locally, add --routing auto."
-)
+
+@dataclass(frozen=True)
+class PlanPrice:
+    """What a run's new work is expected to cost. With `has_unpriced`, it also has work without a quote, as for URLs."""
+
+    usd: Decimal
+    has_unpriced: bool = False
 
 
-def describe_higher_budget(client: Client, settings: Settings) -> str | None:
-    """Say so if the server's budget setting is higher than the command's. One from ``budget set`` is on purpose."""
+@dataclass(frozen=True)
+class OwnBudget:
+    """The command's daily budget, which is lower than the server's. `used_usd` is spent or reserved today."""
+
+    limit_usd: Decimal
+    used_usd: Decimal
+
+    def covers(self, price: PlanPrice) -> bool:
+        """Whether a run with this price may start. A free one always may, and one without a price needs some room."""
+        left_usd = max(self.limit_usd - self.used_usd, Decimal(0))
+        return price.usd < left_usd if price.has_unpriced else price.usd <= left_usd
+
+    def describe_excess(self, price: PlanPrice) -> str:
+        unpriced = ", apart from the documents without a quote" if price.has_unpriced else ""
+        return (
+            f"This run would cost {format_usd(price.usd)}{unpriced}, and {format_usd(self.used_usd)} is spent or "
+            f"reserved today. PARSEGATE_DAILY_BUDGET_USD is {format_usd(self.limit_usd)} here, which does not cover "
+            "that, and the running server would not stop there. Raise the setting, or parse fewer files."
+        )
+
+
+def find_own_budget(client: Client, settings: Settings) -> OwnBudget | None:
+    """The command's budget, if the server's setting is higher. A limit from ``budget set`` is on purpose."""
     own_usd = settings.daily_budget_usd
     if own_usd is None:
         return None
@@ -29,19 +52,6 @@ def describe_higher_budget(client: Client, settings: Settings) -> str | None:
     daily = next((budget for budget in budgets if budget["budget"] == str(GLOBAL_DAY)), None)
     if daily is None or daily["changed_by"] != CHANGED_BY_SETTING:
         return None
-    if daily["limit_usd"] == "unlimited":
-        limit = "no limit"
-    elif (server_usd := Decimal(str(daily["limit_usd"]))) > own_usd:
-        limit = format_usd(server_usd)
-    else:
+    if daily["limit_usd"] != "unlimited" and Decimal(str(daily["limit_usd"])) <= own_usd:
         return None
-    return (
-        f"PARSEGATE_DAILY_BUDGET_USD is {format_usd(own_usd)} here, but the running server was started with {limit}. "
-        "The server's budget applies to this run."
-    )
-
-
-def describe_missing_routing(settings: Settings, fields: Mapping[str, Any], *, is_routed: bool) -> str | None:
-    """Say so if the run would be routed alone, and is not on this server."""
-    would_route_alone = settings.routing is Routing.AUTO and "routing" not in fields
-    return LACKS_ROUTING if would_route_alone and not is_routed else None
+    return OwnBudget(own_usd, Decimal(str(daily["spent_usd"])) + Decimal(str(daily["reserved_usd"])))

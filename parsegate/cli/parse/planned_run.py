@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
+from domain.errors import RequestRejected
 from domain.job.states import UNSENT, JobState
 from domain.money.amounts import from_credits
 from domain.settings import Mode, Settings
@@ -16,8 +17,9 @@ from parsegate.cli.parse.actions import Action
 from parsegate.cli.parse.cancelling import unfinished_jobs
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.expired_documents import PRICE_MAY_RISE, find_needed_documents, has_expired
+from parsegate.cli.parse.full_disk import check_disks, naming_full_disks
 from parsegate.cli.parse.interruption import Interruption, uninterrupted
-from parsegate.cli.parse.joined_server import describe_higher_budget, describe_missing_routing
+from parsegate.cli.parse.joined_server import PlanPrice, find_own_budget
 from parsegate.cli.parse.manifest import Manifest, Origin
 from parsegate.cli.parse.plan import Plan
 from parsegate.cli.parse.records import Job
@@ -48,7 +50,7 @@ def plan_run(
     A command's own server stays idle until `PlannedRun.start_work`, which a dry run must not call: it withdraws
     nothing. For `excluded`, see `Finder`. Ctrl-C cancels the plan's unsent jobs, and its `KeyboardInterrupt` says so.
     """
-    with contextlib.ExitStack() as servers:
+    with naming_full_disks(settings), contextlib.ExitStack() as servers:
         opening = open_server(settings, simulator=simulator, mode=mode, note=report.note, upload_local=upload_local)
         server = servers.enter_context(opening)
         earlier = EarlierJobs(server, manifest, report, excluded, dry_run=dry_run)
@@ -92,14 +94,27 @@ class PlannedRun:
     _servers: contextlib.ExitStack
     _runner: Runner | None = None
 
-    def note_ignored_settings(self, fields: Mapping[str, Any], *, is_routed: bool) -> None:
-        """Before a paid run on a joined server, name the command's settings that would have kept the bill lower."""
+    def check_own_budget(self, price: Callable[[bool], PlanPrice], *, dry_run: bool) -> None:
+        """Stop a run that a joined server would let exceed the command's daily budget. A dry run only says so.
+
+        Args:
+            price: prices the plan, with or without routing. Routing takes time, so it comes second.
+
+        Raises:
+            RequestRejected: with the reason `budget_exhausted`.
+        """
         if not self.server.is_joined or not self._may_pay:
             return
-        if (budget := describe_higher_budget(self.server.client, self._settings)) is not None:
-            self._report.note(budget)
-        if (routing := describe_missing_routing(self._settings, fields, is_routed=is_routed)) is not None:
-            self._report.note(routing)
+        budget = find_own_budget(self.server.client, self._settings)
+        if budget is None or budget.covers(price(False)):
+            return
+        routed = price(True)
+        if budget.covers(routed):
+            return
+        if dry_run:
+            self._report.note(f"Without --dry-run, this command stops. {budget.describe_excess(routed)}")
+            return
+        raise RequestRejected(f"Nothing was submitted. {budget.describe_excess(routed)}", reason="budget_exhausted")
 
     @property
     def _may_pay(self) -> bool:
@@ -115,7 +130,7 @@ class PlannedRun:
 
     def carry_out(self, steps: Steps, report: Report) -> Cost:
         """Run the tasks and wait for their bills. Return the cost, and say what it leaves out or did not expect."""
-        self._runner = Runner(self.server, steps, report)
+        self._runner = Runner(self.server, steps, report, lambda: check_disks(self._settings))
         with report.progress("Parsing", len(self.plan.decisions)):
             jobs = self._runner.run(self.plan.decisions, self.earlier.continued)
         if stuck := sum(job.is_running for job in jobs):

@@ -20,7 +20,9 @@ from domain.money.prices import Prices
 from domain.money.upper_bounds import MayCostMore
 from domain.settings import Routing, Settings, read_settings
 from parsegate.cli.parse.actions import Action, Decision, Reason
+from parsegate.cli.parse.full_disk import is_store_error
 from parsegate.cli.parse.inputs import Input
+from parsegate.cli.parse.joined_server import PlanPrice
 from parsegate.cli.parse.plan import Task
 from parsegate.cli.parse.price import (
     FileQuote,
@@ -119,6 +121,22 @@ def quote_lines(
     if free := sum(_is_free_renewal(task, decision, server) for task, decision in decisions.items()):
         yield f"Quote: {count(free, 'result')} of an earlier local parser to renew, at no cost."
     yield from (f"{item.shown}: {refusal}" for item, refusal in refusals.items())
+
+
+def price_plan(
+    client: Client,
+    decisions: Mapping[Task, Decision],
+    fields: Mapping[str, Any],
+    sample: Mapping[str, Any],
+    with_routing: bool,
+) -> PlanPrice:
+    """Price what a run submits, without the earlier jobs. `sample` is from `check_fields`."""
+    billable = [task for task, decision in decisions.items() if _needs_quote(task, decision) and not task.stays_local]
+    quotes = _quote_without_routing(client, billable, fields)
+    files, duplicates = distinct_documents(quotes, fields.get("options", {}), reuses_pages=_reuses_pages(sample))
+    usd = _price(client, files, fields, sample, dry_run=with_routing).usd if files else Decimal(0)
+    buys_missing_pages = any(decision.reason is Reason.MISSING_PAGES for decision in decisions.values())
+    return PlanPrice(usd, has_unpriced=buys_missing_pages or len(billable) > len(files) + duplicates)
 
 
 def _local_lines(tasks: Sequence[Task]) -> Iterator[str]:
@@ -387,6 +405,8 @@ def _quote_files(client: Client, batch: Sequence[Task], fields: Mapping[str, Any
             data = form_fields(fields)
             response = client.request("POST", "/v1/quote", files=files, data=data, timeout=UPLOAD_TIMEOUT_S)
     except (OSError, APIError, ConnectionFailed) as error:
+        if is_store_error(error):
+            raise
         if isinstance(error, ConnectionFailed):
             client.request("GET", "/healthz")
         halves = (batch[: len(batch) // 2], batch[len(batch) // 2 :]) if len(batch) > 1 else ()

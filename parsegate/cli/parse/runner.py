@@ -15,6 +15,7 @@ from domain.job.states import FINAL, JobState
 from domain.settings import Mode
 from parsegate.cli.connection import describe_error
 from parsegate.cli.formatting import sentence
+from parsegate.cli.parse.full_disk import is_store_error
 from parsegate.cli.parse.jobs import Copied, Unchanged
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Task
@@ -37,6 +38,8 @@ BILL_WAIT_S: Final = 10.0
 QUIET_WAIT_S: Final = 3.0
 """Most bills arrive within this time, so a shorter wait for them is not announced."""
 PROVIDER_CHECK_S: Final = 3.0
+DISK_CHECK_S: Final = 3.0
+"""After this long without a finished step, a full disk may be the cause."""
 MAX_OUTAGE_S: Final = 600.0
 STEP_GRACE_S: Final = 1.0
 _RUNNING: Final = ",".join(state.value for state in JobState if state not in FINAL and state != JobState.DEFERRED)
@@ -61,9 +64,15 @@ class _Backoff:
 
 
 class Runner:
-    """Takes each task to its result, its failure, or a wait for budget."""
+    """Takes each task to its result, its failure, or a wait for budget.
 
-    def __init__(self, server: Server, jobs: Steps, report: Report) -> None:
+    Args:
+        check_disks: raises if the server's disk is full.
+    """
+
+    def __init__(self, server: Server, jobs: Steps, report: Report, check_disks: Callable[[], None]) -> None:
+        self._check_disks = check_disks
+        self._disk_check_at = time.monotonic() + DISK_CHECK_S
         self._server, self._client, self._jobs, self._report = server, server.client, jobs, report
         self._steps: queue.SimpleQueue[tuple[Step, Task] | None] = queue.SimpleQueue()
         self._outcomes: queue.SimpleQueue[tuple[Task, Job | Exception]] = queue.SimpleQueue()
@@ -81,7 +90,7 @@ class Runner:
     def run(self, tasks: Collection[Task], earlier: Iterable[Job]) -> Collection[Job]:
         """Run the tasks, wait for the earlier jobs too, and return the last state of each job whose cost counts.
 
-        Raises the client's error if the server is lost or rejects the token.
+        Raises the client's error if the server is lost, rejects the token or cannot store a new file.
         """
         self._counted = {job.job_id: job for job in earlier}
         for thread in self._threads:
@@ -139,6 +148,7 @@ class Runner:
             if running:
                 self._announce("jobs", f"Waiting for {count(running, 'earlier job')} to finish. Ctrl-C is safe.")
                 self._check_provider()
+                self._check_disks_if_stalled()
             elif lacks_bill and time.monotonic() >= changed_at + QUIET_WAIT_S:
                 self._announce("bills", "Waiting a few seconds for LlamaParse to report the cost.")
             time.sleep(MIN_POLL_S + POLL_S_PER_JOB * running)
@@ -212,6 +222,12 @@ class Runner:
                 f"Parsing is paused: {sentence(causes[0])} Once that is fixed, run the same command to resume."
             )
 
+    def _check_disks_if_stalled(self) -> None:
+        """End the run if the disk is full, since jobs would wait indefinitely to store their results."""
+        if time.monotonic() >= self._disk_check_at:
+            self._check_disks()
+            self._disk_check_at = time.monotonic() + DISK_CHECK_S
+
     def _list_running(self) -> tuple[dict[str, Any], bool]:
         """Return the newest running jobs by their id, and whether the server has no others."""
         page = self._client.request("GET", "/v1/documents", params={"state": _RUNNING, "limit": 1000}).json()
@@ -234,7 +250,9 @@ class Runner:
         try:
             task, outcome = self._outcomes.get(timeout=MIN_POLL_S / 2)
         except queue.Empty:
+            self._check_disks_if_stalled()
             return
+        self._disk_check_at = time.monotonic() + DISK_CHECK_S
         self._busy.discard(task)
         backoff = self._running.pop(task, _Backoff())
         if isinstance(outcome, Job) and (task.is_new or not outcome.has_ended):
@@ -260,6 +278,10 @@ class Runner:
             return
         if isinstance(error, AuthenticationError) or not isinstance(error, ParsegateError):
             raise error
+        if is_store_error(error):
+            if task.job_id is None:
+                raise error
+            self._check_disks()  # Otherwise only this job's files may be unreadable.
         if isinstance(error, ConnectionFailed):
             self._client.request("GET", "/healthz")  # ends the run if the trouble is the server, and not this file
         self._report.failed(task.input.shown, describe_error(error))

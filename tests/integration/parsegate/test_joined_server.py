@@ -1,21 +1,17 @@
 """A command that finds a server running on its data folder, with other settings than its own."""
 
-import re
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from parsegate.cli.local_mode import STAYS_LOCAL
-from parsegate.cli.parse.joined_server import LACKS_ROUTING
 from tests.support.commands.parse import at_noon, jobs_created, parse, pdf, real, run
 from tests.support.system.processes import Program
 
 pytestmark = pytest.mark.slow
 
-BUDGET = "PARSEGATE_DAILY_BUDGET_USD"
 LOCAL = {"PARSEGATE_MODE": "local"}
-ROUTING = {"PARSEGATE_ROUTING": "auto"}
 
 
 @pytest.fixture
@@ -69,30 +65,3 @@ def test_local_settings_hold_on_a_named_server_and_only_a_flag_overrides_them(si
     parse("c.pdf", environment=LOCAL | {"PARSEGATE_TOKEN": token})
 
     assert jobs_created(simulator) == 1
-
-
-@pytest.mark.parametrize("server_budget", ["10", "unlimited"])
-def test_a_paid_run_names_the_settings_that_the_server_lacks_before_its_quote(simulator, start_server, server_budget):
-    start_server({BUDGET: server_budget})
-
-    output = parse("a.pdf", "-o", "out", environment=ROUTING | {BUDGET: "0.5"})
-    compared = run({BUDGET: "0.5"}, "compare", "a.pdf", "--dry-run")
-
-    assert re.findall(f"{BUDGET}|PARSEGATE_ROUTING|Quote:", output) == [BUDGET, "PARSEGATE_ROUTING", "Quote:"]
-    assert BUDGET in compared.stderr
-    assert jobs_created(simulator) == 1
-
-
-def test_there_is_no_note_unless_the_run_may_cost_more_than_alone(start_server):
-    start_server({BUDGET: "0.1"})
-    lower = ROUTING | {BUDGET: "0.05"}
-
-    def notes(settings, *options):
-        output = parse("a.pdf", "-o", "out", "--dry-run", *options, environment=settings)
-        return [note for note in (BUDGET, LACKS_ROUTING) if note in output]
-
-    assert notes({}) == notes({BUDGET: "0.10"}) == notes({BUDGET: "unlimited"}) == []
-    assert notes(ROUTING, "--routing", "provider") == []
-    assert notes(lower, "--mode", "local") == notes(lower, "--tag", "local-only") == []
-    run({}, "budget", "set", "5").check_returncode()
-    assert notes(lower) == [LACKS_ROUTING]

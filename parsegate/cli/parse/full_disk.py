@@ -1,0 +1,81 @@
+"""Ends a run whose server cannot store files, as on a full disk. Every further file would fail or wait."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Final
+
+from domain.errors import StoreUnavailable
+from domain.settings import Settings
+from parsegate.cli.formatting import sentence
+from parsegate_client import APIError
+
+RESUME: Final = "Once that is fixed, run the same command to resume; nothing is paid twice."
+
+
+def is_store_error(error: Exception) -> bool:
+    """Whether the server said that its database or file store is unavailable, also after the client's retries."""
+    return isinstance(error, APIError) and error.code == StoreUnavailable.reason
+
+
+def check_disks(settings: Settings) -> None:
+    """Raise `StoreUnavailable` if a disk of the server on this data folder is full. See `naming_full_disks`."""
+    if not _find_full_disks(settings):
+        return
+    from models.db.startup import configured_store_url, database_url
+    from models.storage.store import Store
+    from models.storage.write_check import find_write_problem, refuses_uploads
+
+    # Some network file systems only report that they are full.
+    store = Store(configured_store_url(settings), spool=settings.data_dir)
+    if refuses_uploads(problem := find_write_problem(store, database_url(settings))):
+        raise StoreUnavailable(str(problem))
+
+
+@contextlib.contextmanager
+def naming_full_disks(settings: Settings) -> Iterator[None]:
+    """Add to an error of the database or file store which disk to look at. A server's own error gives no cause."""
+    try:
+        yield
+    except StoreUnavailable as error:
+        if not (full := _find_full_disks(settings)):
+            raise
+        raise StoreUnavailable(f"{sentence(str(error))} {_describe_disks(full)} {RESUME}") from error
+    except APIError as error:
+        if not is_store_error(error):
+            raise
+        where = _describe_disks(_free_bytes(settings)) or "Its disk may be full."
+        raise StoreUnavailable(
+            f"The server cannot use its database or file store. {where} For more, run 'parsegate doctor' with the "
+            f"server's settings. {RESUME}"
+        ) from error
+
+
+def _find_full_disks(settings: Settings) -> dict[Path, int]:
+    from models.storage.write_check import MIN_FREE_BYTES
+
+    return {folder: free for folder, free in _free_bytes(settings).items() if free < MIN_FREE_BYTES}
+
+
+def _free_bytes(settings: Settings) -> dict[Path, int]:
+    """The room on each local disk that the server writes to, by one of its folders. Empty for a configured server."""
+    if settings.client_url is not None:
+        return {}
+    from domain.config.trial_locations import sqlite_path
+    from models.db.startup import configured_store_url, database_url
+
+    folders = [settings.data_dir.absolute(), Path(configured_store_url(settings).removeprefix("file://"))]
+    if (url := database_url(settings)).startswith("sqlite:"):
+        folders.append(sqlite_path(url).parent)
+    by_device: dict[int, tuple[Path, int]] = {}
+    for folder in folders:
+        with contextlib.suppress(OSError):  # An object store has no folder.
+            by_device.setdefault(folder.stat().st_dev, (folder, shutil.disk_usage(folder).free))
+    return dict(by_device.values())
+
+
+def _describe_disks(free_bytes: Mapping[Path, int]) -> str:
+    return " ".join(f"The disk of {folder} has {free / 1e6:,.1f} MB free." for folder, free in free_bytes.items())
