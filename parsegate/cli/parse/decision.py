@@ -89,7 +89,7 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
         return _replace_lost_job(entry, run, facts)
 
     latest = facts.jobs[0]
-    if has_better_parser and not is_redo(latest, entry):
+    if (has_better_parser and not is_redo(latest, entry)) or _is_local_in_paid_run(latest, run):
         return Decision(Action.SUBMIT, Reason.BETTER_PARSER, None if latest.has_ended else latest)
     if is_unprotected(latest, run) and latest.state in WAITING:
         return Decision(Action.SUBMIT, Reason.UNPROTECTED_JOB, latest)
@@ -132,12 +132,15 @@ def is_up_to_date(entry: Entry, origin: Origin, local_version: int) -> bool:
     return is_whole and not entry.may_be_outdated(local_version) and entry.origin >= origin
 
 
-def needs_another_key(job: Job, run: Run) -> bool:
-    """Whether to pass over the job that a submission returned, because a new one is better.
+def needs_another_key(job: Job, run: Run, retry: Job | None = None) -> bool:
+    """Whether to pass over the earlier job that a submission returned, because a new one is better.
 
     A retry would keep that job's routing, and its mode, which need not be the free one of this run.
+
+    Args:
+        retry: its newest retry, if it ended without a result.
     """
-    has_other_parser = _is_local_in_paid_run(job, run) or (job.is_routed and _has_other_routing(job, run))
+    has_other_parser = _is_local_in_paid_run(retry or job, run) or (job.is_routed and _has_other_routing(job, run))
     if has_other_parser and not run.has_document_id:
         return True
     return (run.can_resubmit_for_free and job.is_outdated) or _can_verify(job.warnings, run)
@@ -156,7 +159,7 @@ def _was_bought_since(entry: Entry, result: Job | None) -> bool:
 
 
 def _is_local_in_paid_run(job: Job, run: Run) -> bool:
-    """Whether a switch of mode made a job local, although this run wants the provider for its input."""
+    """Whether a choice made a job local, although this run wants the provider for its input."""
     return job.is_kept_local and run.origin != Origin.LOCAL_PARSER
 
 

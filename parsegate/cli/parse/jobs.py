@@ -362,17 +362,25 @@ class Jobs:
                 if error.code != "idempotency_key_reused" or run.has_document_id:
                     raise
             else:
+                if job.correlation_id == task.correlation_id:
+                    return job  # It is new, so another key would only give another one like it.
                 gets_free_job = not run.has_document_id and self._is_for_raw_source(task, job)
-                if not gets_free_job and not needs_another_key(job, run):
+                if not gets_free_job and not needs_another_key(job, run, self._find_retry(job)):
                     return job
             entry.generation += 1
         self._manifest.save(entry)
         raise FileFailed("Its earlier jobs were deleted. Run the command again to create a new one.")
 
+    def _find_retry(self, job: Job) -> Job | None:
+        """A key brings back a document's first job, which may have been retried if it ended without a result."""
+        if job.is_completed or not job.has_ended:
+            return None
+        return next((other for other in self._server.jobs_of(job.document_id) if other.redoes is not None), None)
+
     def _is_for_raw_source(self, task: Task, job: Job) -> bool:
         """Whether a key brought back a job that an earlier release priced for the source of encoded text."""
-        is_earlier = job.correlation_id != task.correlation_id and job.estimate_credits is not None
-        return is_earlier and not job.is_encoded_text and self.passes_over_paid_jobs(task)
+        is_priced = job.estimate_credits is not None
+        return is_priced and not job.is_encoded_text and self.passes_over_paid_jobs(task)
 
     def passes_over_paid_jobs(self, task: Task) -> bool:
         """Whether the input is encoded text that is quoted as free, so no earlier job for its source may go on."""
