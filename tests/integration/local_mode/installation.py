@@ -1,0 +1,238 @@
+"""A `Site` whose mode follows its settings and switches as in production, and that lists what the provider received."""
+
+import hashlib
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from itertools import count
+from pathlib import Path
+from types import SimpleNamespace
+from uuid import uuid4
+
+import httpx
+import pytest
+from pydantic import SecretStr
+
+from actors.startup import store_configured_mode
+from domain.errors import ParsegateError
+from domain.settings import Mode
+from models.admin.runtime_settings import Cached, read_flags
+from models.admin.tokens import TokenScope
+from models.ratelimit.breakers import list_breakers
+from models.service_tables import Setting
+from parsegate.cli.parse import runner
+from parsegate_client import Client
+from parsegate_client import ParsegateError as ClientError
+from tests.integration.folders.site import Site, running_site
+from tests.support.dashboard_visitor import Visitor
+from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.world import KEY
+
+PAGE_CREDITS = 3
+CREDITS = 2 * PAGE_CREDITS
+"""The price of a document that `write` makes by default."""
+REFUSED_LOCALLY = b'<?xml version="1.0"?><letter>Only the provider reads this under a name like letter.doc.</letter>'
+LOCAL_SETTING = {"PARSEGATE_MODE": "local"}
+
+
+@dataclass(frozen=True)
+class Process:
+    """The settings that a gateway or a worker starts with."""
+
+    has_key: bool = True
+    mode: Mode | None = None
+
+    def apply_to(self, settings):
+        vars(settings).update(api_key=SecretStr(KEY) if self.has_key else None, mode=self.mode)
+
+
+LIVE = Process()
+KEYLESS = Process(has_key=False)
+LOCAL = Process(mode=Mode.MOCK)
+
+
+def write(path, pages=2):
+    """Write a PDF that no other test has, and return its hash."""
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    Path(path).write_bytes(mixed_pdf("p" * pages, f"doc{uuid4().hex}"))
+    return sha256_of(path)
+
+
+def sha256_of(path):
+    return hashlib.sha256(Path(path).read_bytes()).hexdigest()
+
+
+def is_paid(output):
+    """Whether an output has text from the provider."""
+    return "Parsed on " in Path(output).read_text()
+
+
+class Installation(Site):
+    """With `is_own_server`, the server stops for each ``parse`` or ``compare``, and starts again afterwards.
+
+    Attributes:
+        uploads: the hash of each file that the provider has received since `reset`.
+    """
+
+    def __init__(self, world, gateway):
+        super().__init__(world, gateway)
+        self.uploads = []
+        self.processes = (LIVE, LIVE)
+        self._provider = world.services.provider
+        self._environment = {}
+        self._billed_before = 0
+        context = world.services
+        ticks = count()
+        vars(context).update(
+            settings=context.settings.model_copy(),
+            flags=Cached(read_flags, monotonic=lambda: next(ticks)),
+            endpoints=Cached(lambda: list_breakers(world.now()), monotonic=lambda: next(ticks)),
+            mode=lambda: context.flags().mode(context.settings.effective_mode).mode,
+        )
+        self._record_uploads(world.simulator.simulator.files)
+
+    def _record_uploads(self, files):
+        add = files.add
+
+        def add_and_record(spooled, *arguments, **named):
+            self.uploads.append(spooled.sha256)
+            return add(spooled, *arguments, **named)
+
+        files.add = add_and_record
+
+    def reset(self):
+        self.is_own_server = False
+        self.restart()
+        self.set_mode("real")  # This also closes the circuit breakers.
+        Setting.delete().where(Setting.name == "mode").execute()
+        self.delete(self.jobs())
+        self.finish_jobs()
+        self.uploads.clear()
+        self._billed_before = self.billed()
+
+    @property
+    def bill(self):
+        """The credits that the provider has billed since `reset`, once every job has ended."""
+        self.finish_jobs()
+        return self.billed() - self._billed_before
+
+    def assert_nothing_was_sent(self):
+        assert (self.bill, self.uploads) == (0, [])
+
+    def assert_bought(self, *hashes):
+        """Each of these documents, and no other, was uploaded and billed once."""
+        assert (self.bill, sorted(self.uploads)) == (CREDITS * len(hashes), sorted(hashes))
+
+    def restart(self, gateway=LIVE, workers=None):
+        self.processes = (gateway, workers or gateway)
+        self._configure(*self.processes)
+        store_configured_mode(self.world.services)
+
+    def _configure(self, gateway, workers):
+        dependencies = self.gateway.dependencies
+        gateway.apply_to(dependencies.settings)
+        vars(dependencies)["configured_mode"] = dependencies.settings.effective_mode
+        workers.apply_to(self.world.services.settings)
+        vars(self.world.services)["provider"] = self._provider if workers.has_key else None
+
+    def set_mode(self, mode):
+        self.http.put("/v1/mode", json={"mode": mode}).raise_for_status()
+
+    def command(self, *arguments, status=0, **environment):
+        """Run a command with more settings, and check its status unless that is None."""
+        self._environment = environment
+        try:
+            outcome = self.run(*arguments, expected=(ParsegateError, ClientError))
+        finally:
+            self._environment = {}
+        assert status in (None, outcome.status), outcome.output
+        return outcome
+
+    def parse(self, *arguments, **named):
+        """Parse the folder ``in`` into ``out``."""
+        return self.command("parse", "in", "-o", "out", *arguments, **named)
+
+    def submit(self, *arguments, **named):
+        """Return the id of the first file's job, which has not moved yet."""
+        return self.command("submit", *arguments, **named).output.splitlines()[-1].split()[0]
+
+    def job(self, job_id):
+        return self.http.get(f"/v1/documents/{job_id}").raise_for_status().json()
+
+    def cancel(self, job_id):
+        self.http.post(f"/v1/documents/{job_id}/cancel").raise_for_status()
+
+    @contextmanager
+    def program(self, scope=TokenScope.SUBMIT, tenant="default"):
+        """An HTTP client with a token of its own."""
+        headers = {"Authorization": f"Bearer {self.gateway.token(scope, tenant)}"}
+        with httpx.Client(base_url=self.gateway.url, headers=headers, timeout=60) as http:
+            yield http
+
+    def post(self, path, *, tenant="default", **fields):
+        """Submit a file as a program without the admin scope."""
+        with self.program(tenant=tenant) as http:
+            return http.post("/v1/documents", files={"file": (Path(path).name, Path(path).read_bytes())}, data=fields)
+
+    def send_form(self, path, **fields):
+        """Send one of the dashboard's forms, without the admin scope."""
+        visitor = Visitor(self.gateway)
+        with visitor.http:
+            visitor.log_in(self.gateway.token(TokenScope.SUBMIT))
+            return visitor.post(f"/dashboard/{path}", {"form_key": visitor.form_key(), **fields})
+
+    def connect(self, routing):
+        settings = super().connect(routing) | {"LLAMA_CLOUD_BASE_URL": self.world.simulator.base_url}
+        if self.is_own_server:
+            workers = self.processes[1]
+            settings["PARSEGATE_DAILY_BUDGET_USD"] = "unlimited"
+            settings["LLAMA_CLOUD_API_KEY"] = KEY if workers.has_key else None
+            settings["PARSEGATE_MODE"] = None if workers.mode is None else workers.mode.value
+        return settings | self._environment
+
+    @contextmanager
+    def _running_up(self, settings, *_, is_offline, **__):
+        process = Process(settings.api_key is not None, settings.mode)
+        with ExitStack() as stack:
+            stack.callback(self.restart, *self.processes)
+            if settings.data_dir != self.world.folder:
+                stack.enter_context(self._scratch_data(settings.data_dir))
+            self._configure(process, process)
+            if not is_offline:
+                store_configured_mode(self.world.services)
+            yield SimpleNamespace(start_work=self.world.drain, stop_work=lambda: None)
+
+
+@contextmanager
+def running_installation(folder, database="sqlite"):
+    with running_site(folder, database) as site:
+        yield Installation(site.world, site.gateway)
+
+
+@contextmanager
+def before_submission(number, action):
+    """Call `action` just before a run's submission of that number, counted from 1."""
+    submit = Client.submit
+    numbers = count(1)
+
+    def act_and_submit(*arguments, **named):
+        if next(numbers) == number:
+            action()
+        return submit(*arguments, **named)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Client, "submit", act_and_submit)
+        yield
+
+
+@contextmanager
+def stopping(signal=KeyboardInterrupt, first=lambda: None):
+    """Stop a run once everything is submitted, and before any job has moved. `first` is called just before."""
+
+    def poll(self):
+        if self._running and not self._busy:
+            first()
+            raise signal
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(runner.Runner, "_poll", poll)
+        yield
