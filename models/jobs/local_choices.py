@@ -151,7 +151,8 @@ def _is_kept_local(jobs: Sequence[Job], document: Document) -> bool:
     """Whether local mode was chosen for a submission. A command picked its file up for a person, so its bytes count."""
     if any(job.is_kept_local for job in jobs):
         return True
-    if jobs[0].requested_by is not Caller.COMMAND or document.content_sha256 is None:
+    is_of_command = jobs[0].requested_by is Caller.COMMAND or jobs[0].documents_only  # `submit` sets only the second.
+    if not is_of_command or document.content_sha256 is None:
         return False
     return bool(find_kept_contents([document.content_sha256], _reach_of(jobs[0], document)))
 

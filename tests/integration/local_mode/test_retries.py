@@ -120,7 +120,7 @@ def test_a_retry_under_the_commands_setting_is_local(site):
     site.assert_nothing_was_sent()
 
 
-@pytest.mark.parametrize("command", ["parse"])
+@pytest.mark.parametrize("command", ["submit", "parse"])
 def test_the_retry_of_a_commands_paid_job_follows_a_later_choice_for_its_bytes(site, command):
     write("a.pdf")
     with site.budget(0):
