@@ -5,18 +5,22 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import sqlite3
 import threading
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Any, Final
 
-from peewee import PostgresqlDatabase, SqliteDatabase
+from peewee import PostgresqlDatabase, SqliteDatabase, SqliteJSONMethods  # type: ignore[attr-defined]
 from psycopg import Connection, RawCursor
 
+from domain.errors import Misconfigured
 from models.db.encoding import WrongEncoding, check_encoding
 from models.db.pooler import PooledSession, Pooler, configure, was_dropped
 from models.db.session_settings import SERVER_KEEPALIVES, parse_server_url
 
+MIN_SQLITE_VERSION: Final = (3, 37)
+"""Ubuntu 22.04's, and the oldest that was tested. The ledger's `RETURNING` needs 3.35."""
 BUSY_TIMEOUT_S: Final = 30
 COMPILED_STATEMENTS: Final = 512
 """SQLite's statement cache per connection. A worker uses more than Python's default of 128."""
@@ -31,11 +35,33 @@ _CONNECTION_DEFAULTS: Final[Mapping[str, Any]] = {
 }
 
 
+class _WholeJsonValues(SqliteJSONMethods):  # type: ignore[misc]
+    """Peewee requires SQLite 3.38 for the operators ``->`` and ``->>``, which only a path into a value needs."""
+
+    def __init__(self, database: SqliteDatabase) -> None:
+        self.database = database
+
+    def extract(self, field: Any, keys: Sequence[Any]) -> Any:
+        if keys:
+            raise NotImplementedError("SQLite 3.37 has no JSON operators. Use json_extract.")
+        return field
+
+    extract_text = extract
+
+
 class EmbeddedDatabase(SqliteDatabase):
-    """SQLite with a per-process writer lock. SQLite's own busy handler can starve a thread for a second."""
+    """SQLite with a per-process writer lock. SQLite's own busy handler can starve a thread for a second.
+
+    Raises:
+        Misconfigured: Python's SQLite is too old.
+    """
+
+    json_methods = _WholeJsonValues
 
     def __init__(self, path: str) -> None:
-        pragmas = {"journal_mode": "wal", "synchronous": "full", "foreign_keys": 1}
+        check_sqlite_version()
+        # On macOS, only `fullfsync` makes the disk write its cache. Other systems ignore it.
+        pragmas = {"journal_mode": "wal", "synchronous": "full", "fullfsync": 1, "foreign_keys": 1}
         super().__init__(
             path, pragmas=pragmas, timeout=BUSY_TIMEOUT_S, lock_type="IMMEDIATE", cached_statements=COMPILED_STATEMENTS
         )
@@ -58,6 +84,17 @@ class EmbeddedDatabase(SqliteDatabase):
     def run_sql(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
         """Execute SQL and return its cursor, like `ServerDatabase.run_sql`."""
         return self.execute_sql(sql, parameters)  # type: ignore[no-untyped-call]
+
+
+def check_sqlite_version() -> None:
+    """Raise `Misconfigured` if Python's SQLite is too old."""
+    if sqlite3.sqlite_version_info < MIN_SQLITE_VERSION:
+        needed = ".".join(map(str, MIN_SQLITE_VERSION))
+        raise Misconfigured(
+            f"Parsegate needs SQLite {needed} or newer, and this Python has {sqlite3.sqlite_version}. "
+            "Install Parsegate with a Python that brings its own SQLite, such as uv's or conda-forge's, "
+            "or set PARSEGATE_DATABASE_URL to a PostgreSQL database."
+        )
 
 
 class _CachedCursors(threading.local):
