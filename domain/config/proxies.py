@@ -16,7 +16,6 @@ from domain.errors import BadSetting
 PROXY_VARIABLES: Final = ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY")
 DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 _NAME: Final = re.compile(r"[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*\.?", re.ASCII)
-_SOCKS: Final = re.compile(r"socks\w*://", re.IGNORECASE)
 _LOCAL_SUFFIXES: Final = (".internal", ".local", ".localdomain", ".localhost", ".home.arpa", ".svc")
 
 
@@ -59,9 +58,6 @@ class Proxies:
         """Like `for_url`."""
         variable, value = self._lookup(f"{scheme.upper()}_PROXY", "ALL_PROXY")
         if not value or scheme not in DEFAULT_PORTS:
-            return None
-        # ALL_PROXY is usually set for other programs, and release 0.1 ignored it.
-        if variable.upper() == "ALL_PROXY" and _SOCKS.match(value):
             return None
         if any(_matches(entry, host, port or DEFAULT_PORTS[scheme]) for entry in self._direct):
             return None

@@ -24,7 +24,9 @@ from domain.settings import read_settings
         ({"ALL_PROXY": "127.0.0.1:1"}, "https://localhost:9009", "http://127.0.0.1:1"),
         ({"ALL_PROXY": "a:1"}, "https://[::1]:9009", None),
         ({"ALL_PROXY": "socks5://a:1"}, "http://localhost:9009", None),
-        ({"all_proxy": "SOCKS5h://a:1"}, "https://api.test", None),
+        ({"ALL_PROXY": "socks5://a:1"}, "https://localhost:9009", None),
+        ({"ALL_PROXY": "socks5://a:1", "HTTPS_PROXY": "b:2"}, "https://api.test", "http://b:2"),
+        ({"ALL_PROXY": "socks5://a:1", "NO_PROXY": "api.test"}, "https://api.test", None),
     ],
 )
 def test_proxy_is_chosen_by_scheme(variables, url, expected):
@@ -60,6 +62,12 @@ def test_credentials_are_decoded_and_never_shown(tmp_path):
     assert proxy.authorization == b"Basic " + b64encode(b"me:hunter@2")
     assert "hunter" not in f"{settings!r} {proxy!r} {proxy.url} {settings.model_dump()}"
     assert "Basic" not in repr(proxy)
+
+
+@pytest.mark.parametrize("name", ["ALL_PROXY", "all_proxy"])
+def test_a_socks_proxy_is_refused_instead_of_bypassed(name):
+    with pytest.raises(BadSetting, match=name):
+        read_settings({name: "SOCKS5h://a:1"}, None).proxies.for_url("https://api.test")
 
 
 @pytest.mark.parametrize("value", ["socks5://me:hunter@a:1", "http://me:hunter/2@a", "me:hunter", "me:1#hunter@a", "["])
