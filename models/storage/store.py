@@ -26,7 +26,7 @@ from domain.job.submission import describe_size_limit
 from models.jobs.records import StoredFile
 from models.storage.errors import must_exist, store_errors
 from models.storage.remote.files import RemoteFiles, StagedFile
-from models.storage.remote.urls import resolve
+from models.storage.remote.urls import earlier_folder, resolve
 
 CHUNK_BYTES: Final = 256 * 1024
 STAGING: Final = "staging"
@@ -89,11 +89,24 @@ class Store:
         self.folder = location if isinstance(location, Path) else None
         self.remote = None if isinstance(location, Path) else RemoteFiles(location, patience_s, spool)
         self._root = str(self.folder)
+        self._earlier = None if self.folder is None else earlier_folder(self.folder)
         self._reopen = partial(Store, url, spool=spool, patience_s=patience_s)
 
     def __reduce__(self) -> tuple[object, ...]:
         """Another process opens the same store again, without the guard."""
         return self._reopen, ()
+
+    def local_path(self, path: str) -> str:
+        """Where a folder store has a file: in its folder, unless only an earlier release's place has it."""
+        own, *earlier = self._places(path)
+        return earlier[0] if earlier and not os.path.exists(own) else own
+
+    def _places(self, path: str) -> list[str]:
+        """Nothing new is written to the earlier folder, which is outside the store and may be shared."""
+        places = [f"{self._root}/{path}"]
+        if self._earlier is not None and os.path.exists(earlier := f"{self._earlier}/{path}"):
+            places.append(earlier)
+        return places
 
     def check(self) -> None:
         """Raise `StoreUnavailable` unless the store is accepted and, if it is an object store, answers."""
@@ -196,15 +209,16 @@ class Store:
             for path, _ in self.remote.list_files(folder):
                 self.delete(path)
             return
-        with _disk_errors("written"), suppress(FileNotFoundError):
-            shutil.rmtree(f"{self._root}/{folder}")
+        for place in self._places(folder):
+            with _disk_errors("written"), suppress(FileNotFoundError):
+                shutil.rmtree(place)
 
     @contextmanager
     def open(self, path: str) -> Iterator[BinaryIO]:
         """Open a seekable file for reading; an object is downloaded first. Raises `NotFound` if it is missing."""
         self.guard.require()
         with _disk_errors("read"), self._must_exist(path):
-            opened = self.remote.download(path) if self.remote else open(f"{self._root}/{path}", "rb")  # noqa: SIM115
+            opened = self.remote.download(path) if self.remote else open(self.local_path(path), "rb")  # noqa: SIM115
         with opened:
             yield cast(BinaryIO, opened)
 
@@ -242,7 +256,7 @@ class Store:
         with _disk_errors("written"), self._must_exist(source):
             _make_parent(new)
             try:
-                os.link(f"{self._root}/{source}", new)
+                os.link(self.local_path(source), new)
             except OSError:
                 # Mounts without hard links answer EPERM, EOPNOTSUPP, EIO and more. A real fault stops the copy too.
                 with self.open(source) as original:
@@ -290,8 +304,9 @@ class Store:
         if self.remote:
             (self.remote.discard if path in self.remote.staged else self.remote.delete)(path)
             return
-        with _disk_errors("written"), suppress(NotFound), self._must_exist(path):
-            os.unlink(f"{self._root}/{path}")
+        for place in self._places(path):
+            with _disk_errors("written"), suppress(NotFound), self._must_exist(path):
+                os.unlink(place)
 
     def exists(self, path: str) -> bool:
         """False only if the file is not found. Any other error, such as a denied permission, is raised."""
@@ -300,7 +315,7 @@ class Store:
             return self.remote.exists(path)
         try:
             with _disk_errors("read"), self._must_exist(path):
-                os.stat(f"{self._root}/{path}")
+                os.stat(self.local_path(path))
         except NotFound:
             return False
         return True

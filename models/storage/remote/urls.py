@@ -17,6 +17,8 @@ EXTRAS: Final = {"s3": "s3", "s3a": "s3", "gs": "gcs", "gcs": "gcs", "az": "azur
 _S3_URL: Final = re.compile(r"(?i:s3a?)://(arn:[^/]+:accesspoint/[^/]*|[^/]*)/?(.*)", re.DOTALL)
 _CACHES: Final = re.compile(r"\A((simple|file|block)cache::)+")
 """fsspec's local caches. They are dropped, because they keep serving files that were replaced or deleted."""
+_ABSOLUTE_PATH: Final = re.compile(r"(?:file://)?(/.*)", re.DOTALL)
+"""fsspec would read ``::`` in it as a chain of file systems, and ``://`` as the end of a scheme."""
 
 
 def split_s3_url(url: str) -> tuple[str, str] | None:
@@ -25,9 +27,17 @@ def split_s3_url(url: str) -> tuple[str, str] | None:
     return None if match is None else (match[1], match[2])
 
 
+def earlier_folder(folder: Path) -> Path | None:
+    """Where releases up to 0.13.3 put a store's files, if elsewhere: they cut its path at ``::``."""
+    start, separator, _ = str(folder).partition("::")
+    return Path(start) if separator else None
+
+
 def resolve(url: str, setting: str) -> Backend | Path:
     """The backend for a URL, or its folder if it is local. Raises `BadSetting`, which names `setting`."""
     url = _CACHES.sub("", url)
+    if absolute := _ABSOLUTE_PATH.fullmatch(url):
+        return Path(absolute[1])
     try:
         if (location := split_s3_url(url)) is not None:
             from models.storage.remote.s3 import S3Backend  # noqa: PLC0415 - botocore is optional and slow to import
