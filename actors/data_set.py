@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager
 from domain.settings import SIMULATOR_KEY, Settings
 from llamaparse.identity import probe_is_simulator
 from models.db.startup import open_shared_database
-from models.importing.startup import check_import_finished, warn_about_database
+from models.importing.startup import check_database, check_import_finished
 from models.trial.marker import DataSet, read_marker
 from models.trial.open_data import is_trial
 from models.trial.selection import Provider, confirm_provider, open_data_for
@@ -24,10 +24,10 @@ def open_shared_data(settings: Settings, *, is_worker: bool) -> AbstractContextM
     """
     open_shared_database(settings)
     check_import_finished()
-    warn_about_database(settings)
-    if settings.api_key is None and not is_worker:
-        return watching(open_data_for(settings, None), restart_process)
-    return watching(open_data_for(settings, identify_provider(settings)), exit_process)
+    follows_workers = settings.api_key is None and not is_worker
+    databases = open_data_for(settings, None if follows_workers else identify_provider(settings))
+    check_database(settings)
+    return watching(databases, restart_process if follows_workers else exit_process)
 
 
 def identify_provider(settings: Settings) -> Provider:

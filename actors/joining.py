@@ -15,6 +15,7 @@ from domain.settings import Mode, Settings
 from models.admin import shared_settings
 from models.admin.runtime_settings import effective_mode
 from models.db.database import is_postgres
+from models.storage.data_directory import keep_out_of_git
 from models.storage.store import StoreGuard
 
 
@@ -22,6 +23,8 @@ from models.storage.store import StoreGuard
 def joining_shared_data(settings: Settings, role: Role) -> Iterator[StoreGuard]:
     """`open_shared_data` and `joining`, for a separate gateway, worker or scheduler."""
     with open_shared_data(settings, is_worker=role is Role.WORKER), joining(settings, role) as guard:
+        if settings.results_url is None:
+            guard.when_accepted(partial(keep_out_of_git, settings.data_dir))
         yield guard
 
 

@@ -30,7 +30,7 @@ from actors.roles import Role
 from domain.config.servers import display_address
 from domain.errors import ParsegateError, RequestRejected, StoreUnavailable
 from domain.ratelimit.policy import configured_limits
-from domain.settings import Mode, Settings, read_settings
+from domain.settings import Mode, Settings, check_safeguards, check_server_settings, read_settings
 from domain.telemetry.logs import configure_logs
 from domain.telemetry.traces import configure_traces
 from llamaparse.adapter import LlamaParseProvider
@@ -244,7 +244,9 @@ class Startup(Middleware):
         configure_logs()
         with _exit_on_error():
             self._shutdown_traces = configure_traces("worker")
+            check_safeguards()
             settings = read_settings()
+            check_server_settings(settings)
             guard = self._until_shutdown.enter_context(joining_shared_data(settings, Role.WORKER))
             context = self.start(broker, settings, guard=guard)
             if multiprocessing.current_process().name == FIRST_WORKER_PROCESS:

@@ -55,8 +55,8 @@ def watching_store(settings: Settings, role: Role) -> Iterator[StoreGuard]:
         BadSetting: the store is the wrong one.
     """
     if not needs_mark(settings):
-        if (warning := describe_forgotten_store(settings)) is not None:
-            _print(f"warning: {warning}")
+        if (refusal := describe_forgotten_store(settings)) is not None:
+            raise BadSetting(refusal)
         yield UNGUARDED
         return
     watch = StoreWatch(settings, role)

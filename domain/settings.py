@@ -27,7 +27,15 @@ from pydantic import (
 
 from domain.config.home_paths import LOCATION_SETTINGS, advise_on_data_dir, locate
 from domain.config.proxies import Proxies, parse_proxy_hosts, proxy_variables
-from domain.config.sources import describe_invalid_setting, describe_unknown_names, read_dotenv, read_secret
+from domain.config.safeguards import describe_misspelt_safeguards, is_local
+from domain.config.sources import (
+    DEFAULT_DATA_DIR,
+    PREFIX,
+    describe_invalid_setting,
+    describe_unknown_names,
+    read_dotenv,
+    read_secret,
+)
 from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas, parse_storage_quotas
 from domain.config.trial_locations import sqlite_path, trial_file
 from domain.config.values import (
@@ -129,6 +137,19 @@ RateLimit = Annotated[tuple[Rate, ...], BeforeValidator(parse_rates)]
 Seconds = Annotated[int, Field(ge=1)]
 
 
+@dataclass(frozen=True)
+class LocalOverride:
+    """The environment turns off the uploads that ``.env`` turns on, so the mode is local.
+
+    Args:
+        cause: says so, as a sentence without its full stop.
+        simulator_mode: the mode for `--simulator`, which brings its own key.
+    """
+
+    cause: str
+    simulator_mode: Mode | None
+
+
 def _setting(*names: str, default: Any = None, secret: bool = False) -> Any:
     return Field(default=default, validation_alias=AliasChoices(*names), json_schema_extra={"secret": secret})
 
@@ -140,6 +161,7 @@ class Settings(BaseModel):
     _files: tuple[Path, ...] = PrivateAttr(default=())
     _location_warnings: tuple[str, ...] = PrivateAttr(default=())
     _proxy_variables: dict[str, str] = PrivateAttr(default={})
+    _local_override: LocalOverride | None = PrivateAttr(default=None)
 
     database_url: Annotated[SecretStr | None, BeforeValidator(parse_database_url)] = _setting(
         "PARSEGATE_DATABASE_URL", secret=True
@@ -147,8 +169,10 @@ class Settings(BaseModel):
     """`postgresql://user:password@host:port/name` or `sqlite:///file.db`. Unset: SQLite in the data directory."""
     amqp_url: Annotated[SecretStr | None, BeforeValidator(parse_amqp_url)] = _setting("PARSEGATE_AMQP_URL", secret=True)
     """`amqp://user:password@host:port/vhost`. The vhost defaults to `parsegate`. Unset: in-process queues."""
-    data_dir: Path = _setting("PARSEGATE_DATA_DIR", default=Path("parsegate-data"))
-    """Directory for the embedded database, the store, the secret key and the admin token."""
+    data_dir: Path = _setting("PARSEGATE_DATA_DIR", default=Path(DEFAULT_DATA_DIR))
+    """Directory for the embedded database, the store, the secret key and the admin token. If it is not set, a new
+    directory may not use an API key that another one has used.
+    """
     results_url: str | None = _setting("PARSEGATE_RESULTS_URL")
     """Where uploaded files and results are stored: a folder, `s3://bucket/prefix` or any other fsspec URL (see
     `docs/deploy.md`). Must be the same location for every process. Unset: `store` in the data directory.
@@ -336,6 +360,11 @@ class Settings(BaseModel):
         """Whether a daily budget was configured, even as `unlimited`."""
         return "daily_budget_usd" in self.model_fields_set
 
+    @property
+    def data_dir_is_set(self) -> bool:
+        """Whether the data directory was named, and is not only that of the working directory."""
+        return "data_dir" in self.model_fields_set
+
     def prices_at(self, at: datetime, price_list: PriceList = PROVIDER_LISTS[-1], plan: Plan | None = None) -> Prices:
         """Return the prices for now or a later time. An earlier time may need another `price_list` or `plan`."""
         day = at.astimezone(self.budget_timezone).date()
@@ -360,6 +389,19 @@ class Settings(BaseModel):
     def names_local_mode(self) -> bool:
         """Whether local mode is this process's choice, and not only the result of a missing API key."""
         return self.mode is Mode.MOCK
+
+    @property
+    def local_override(self) -> LocalOverride | None:
+        """Set if the mode is local because the environment contradicts ``.env``."""
+        return self._local_override
+
+    def for_simulator(self) -> Settings:
+        """Return the settings for `--simulator`. It uploads nothing, so it needs no `local_override`."""
+        if self._local_override is None:
+            return self
+        settings = self.model_copy(update={"mode": self._local_override.simulator_mode})
+        settings._local_override = None
+        return settings
 
     @property
     def mode_source(self) -> str:
@@ -426,7 +468,8 @@ def is_secret(field: str) -> bool:
 def read_settings(environ: Mapping[str, str] | None = None, dotenv: Path | None = Path(".env")) -> Settings:
     """Read the settings from `environ` (by default the process environment), which overrides the ``.env`` file.
 
-    An empty value counts as unset.
+    An empty value counts as unset, except that an empty API key in `environ` hides the one in ``.env``. That, or
+    local mode under any of its names in `environ`, makes the mode local.
 
     Raises:
         BadSetting: a setting is invalid. The message never contains a secret.
@@ -444,6 +487,7 @@ def validate_settings(
     """Like `read_settings`, but skip invalid settings and return an error message for each."""
     environ = os.environ if environ is None else environ
     variables, errors = _read_variables(environ, dotenv)
+    emptied_key = _hide_emptied_key(variables, environ)
     values: dict[str, str] = {}
     given_names: dict[str, str] = {}
     files: list[Path] = []
@@ -476,11 +520,63 @@ def validate_settings(
                     )
                 )
         settings = Settings.model_validate(values)
+    settings = _obey_environment(settings, environ, emptied_key)
     settings._files, settings._proxy_variables = tuple(files), proxy_variables(variables)
     if location_warnings and not settings.data_dir.is_absolute():
         location_warnings += (advise_on_data_dir(settings.data_dir, environ),)
     settings._location_warnings = location_warnings
     return settings, errors
+
+
+def _variable_names(field: str) -> list[str]:
+    return [variant for name in setting_names(field) for variant in (name, f"{name}_FILE")]
+
+
+def _hide_emptied_key(variables: dict[str, str], environ: Mapping[str, str]) -> str | None:
+    """If the environment empties the API key of ``.env``, remove it from `variables`, and return the empty name."""
+    names = _variable_names("api_key")
+    in_environment = [name for name in names if name in environ]
+    if not in_environment or any(environ[name] for name in in_environment):
+        return None
+    hidden = [variables.pop(name) for name in names if name in variables]
+    return in_environment[0] if hidden else None
+
+
+def _obey_environment(settings: Settings, environ: Mapping[str, str], emptied_key: str | None) -> Settings:
+    """Make the mode local if the environment turns off what ``.env`` turns on."""
+    if settings.names_local_mode:
+        return settings
+    mode_name = next((name for name in _variable_names("mode") if environ.get(name)), None)
+    if mode_name is not None and is_local(environ[mode_name]):
+        cause = f"{mode_name} names local mode in the environment, but .env sets the mode {settings.mode}"
+        override = LocalOverride(cause, simulator_mode=Mode.MOCK)
+    elif emptied_key is not None:
+        cause = f"{emptied_key} is empty in the environment, but .env sets an API key"
+        override = LocalOverride(cause, simulator_mode=settings.mode)
+    else:
+        return settings
+    settings = settings.model_copy(update={"mode": Mode.MOCK})
+    settings._local_override = override
+    return settings
+
+
+def check_server_settings(settings: Settings) -> None:
+    """Raise `BadSetting` for a `local_override`. A server would switch its whole installation to local mode."""
+    if settings.local_override is not None:
+        raise BadSetting(
+            f"{settings.local_override.cause}. To parse locally, set PARSEGATE_MODE=local. "
+            "To use LlamaParse, remove that variable from the environment."
+        )
+
+
+def check_safeguards(environ: Mapping[str, str] | None = None, dotenv: Path | None = Path(".env")) -> None:
+    """Raise `BadSetting` if an unknown name resembles a setting that limits what is uploaded, paid for or kept."""
+    if errors := describe_misspelt_safeguards(_read_variables(environ, dotenv)[0], _known_names()):
+        raise BadSetting(" ".join(errors.values()))
+
+
+def _known_names() -> list[str]:
+    return [name for field in Settings.model_fields for name in setting_names(field)]
 
 
 def _expand_locations(
@@ -503,9 +599,11 @@ def _expand_locations(
 
 
 def find_unknown_settings(environ: Mapping[str, str] | None = None, dotenv: Path | None = Path(".env")) -> list[str]:
-    """Return a message for each variable that has Parsegate's prefix but is not a setting."""
-    known = (name for field in Settings.model_fields for name in setting_names(field))
-    return describe_unknown_names(_read_variables(environ, dotenv)[0], known)
+    """Return a message for each variable that has Parsegate's prefix but is not a setting, or resembles a safeguard."""
+    variables = _read_variables(environ, dotenv)[0]
+    slips = describe_misspelt_safeguards(variables, _known_names())
+    without_prefix = [error for name, error in slips.items() if not name.startswith(PREFIX)]
+    return describe_unknown_names(variables, _known_names()) + without_prefix
 
 
 def _read_variables(

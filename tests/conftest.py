@@ -30,7 +30,7 @@ from tests import tiers
 from tests.offline import sitecustomize
 from tests.support.decoy import decoy_server
 from tests.support.system import isolation, object_store, quick_stops, rabbitmq4, third_party
-from tests.support.system.processes import Program
+from tests.support.system.processes import NO_HOME_NOTE, Program
 from tests.support.system.raw_server import RawServer
 from tests.support.system.servers import RabbitMQ
 
@@ -60,6 +60,7 @@ def pytest_configure(config: pytest.Config) -> None:
     hypothesis.settings.register_profile("parsegate", deadline=None, derandomize=not has_seed)
     hypothesis.settings.load_profile("parsegate")
     if not hasattr(config, "workerinput"):
+        os.environ.update(NO_HOME_NOTE)
         _keep_subprocesses_offline()
         third_party.hide_proxies()
         _trust_one_authority(config)

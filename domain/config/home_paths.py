@@ -104,7 +104,7 @@ def locate(name: str, value: str, environ: Mapping[str, str], *, written: str | 
     if match is None:
         return Location(value)
     earlier = syntax.to_path(value)
-    home = _find_home(environ)
+    home = find_home(environ)
     if home is None:
         if syntax.has_data(earlier):
             return _keep(name, earlier, environ, is_home_used=False)
@@ -130,7 +130,7 @@ def _format_assignment(name: str, value: str, environ: Mapping[str, str]) -> str
     return f"{name}='{escaped}' in .env"
 
 
-def _find_home(environ: Mapping[str, str]) -> Path | None:
+def find_home(environ: Mapping[str, str]) -> Path | None:
     """Return `HOME`, or else the user's entry in the password database."""
     if home := environ.get("HOME"):
         return Path(home).absolute()

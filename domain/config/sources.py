@@ -5,7 +5,7 @@ from __future__ import annotations
 import difflib
 import io
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -25,15 +25,31 @@ _SERVICE_SUFFIX: Final = re.compile(
 """The endings of the variables that Kubernetes gives every pod for each Service, after that Service's name."""
 MAX_SHOWN_CHARS: Final = 60
 
+DEFAULT_DATA_DIR: Final = "parsegate-data"
 DATABASE_FILE: Final = "parsegate.db"
 STORE_FOLDER: Final = "store"
 FILES_FOLDER: Final = "files"
 """The folder for documents and results, within a store."""
 SECRET_KEY_FILE: Final = "secret-key"
 TOKEN_FILE: Final = "admin-token"
+TOKEN_DIGEST_FILE: Final = "issued-token-digest"
+"""Says which token to revoke once `TOKEN_FILE` is gone. ``rm admin-token*`` does not match it."""
 URL_FILE: Final = "url"
 LOCK_FILE: Final = "lock"
-PRIVATE_FILES: Final = (SECRET_KEY_FILE, TOKEN_FILE, URL_FILE, LOCK_FILE)
+USERS_LOCK_FILE: Final = "parse-lock"
+"""Every ``parsegate parse`` that uses the directory's server holds a shared lock on this file."""
+MADE_BY_DEFAULT_FILE: Final = "made-by-default"
+USED_KEYS_FILE: Final = "used-keys"
+"""The fingerprints of the API keys that the directory has used."""
+PRIVATE_FILES: Final = (
+    SECRET_KEY_FILE,
+    TOKEN_FILE,
+    TOKEN_DIGEST_FILE,
+    URL_FILE,
+    LOCK_FILE,
+    MADE_BY_DEFAULT_FILE,
+    USED_KEYS_FILE,
+)
 """Files that a submission may not use as its source, although the data directory is a source root."""
 
 
@@ -57,7 +73,7 @@ def read_dotenv(path: Path, *, keeps_home: bool = False) -> dict[str, str]:
         kind = "a directory" if path.is_dir() else "not a regular file"
         raise BadSetting(f"cannot read settings from {path}: it is {kind}; rename it or run from another directory")
     try:
-        text = path.read_text(encoding="utf-8")
+        text = path.read_text(encoding="utf-8-sig")
     except UnicodeDecodeError:
         raise BadSetting(f"{path} is not valid UTF-8; save it as UTF-8 text with NAME=value lines") from None
     except OSError as error:
@@ -75,7 +91,7 @@ def read_dotenv(path: Path, *, keeps_home: bool = False) -> dict[str, str]:
 def read_secret(name: str, path: str) -> str:
     """Read a setting's value from a file. Raise `BadSetting` if the file is unreadable or empty."""
     try:
-        text = Path(path).read_text(encoding="utf-8").strip()
+        text = Path(path).read_text(encoding="utf-8-sig").strip()
     except UnicodeDecodeError:
         raise BadSetting(f"{name}_FILE: cannot read {path}: it is not valid UTF-8") from None
     except (OSError, ValueError) as error:
@@ -85,20 +101,21 @@ def read_secret(name: str, path: str) -> str:
     return text
 
 
-def describe_unknown_names(given: Iterable[str], known: Iterable[str]) -> list[str]:
+def describe_unknown_names(given: Collection[str], known: Iterable[str]) -> list[str]:
     """Return a message for each name that has Parsegate's prefix but is not a setting."""
     names = {variant for name in known for variant in (name, f"{name}_FILE")}
-    candidates = {name for name in given if name.startswith(PREFIX) and not name.startswith(IGNORED_PREFIXES)}
-    unknown = candidates - names - _find_service_variables(candidates)
-    return [_describe_unknown(name, names) for name in sorted(unknown)]
+    unknown = {name for name in given if name.startswith(PREFIX)} - names
+    return [_describe_unknown(name, names) for name in sorted(unknown) if not is_read_elsewhere(name, given)]
 
 
-def _find_service_variables(names: set[str]) -> set[str]:
-    """The names that Kubernetes added for a Service such as `parsegate-gateway`. One always names its host."""
-    found = set()
-    for service in (name.removesuffix(_SERVICE_HOST) for name in names if name.endswith(_SERVICE_HOST)):
-        found |= {name for name in names if _SERVICE_SUFFIX.fullmatch(name.removeprefix(service))}
-    return found
+def is_read_elsewhere(name: str, given: Collection[str]) -> bool:
+    """Whether a variable has one of the `IGNORED_PREFIXES`, or Kubernetes added it for a Service.
+
+    Of the variables for a Service such as `parsegate-gateway`, one always names its host.
+    """
+    services = (other.removesuffix(_SERVICE_HOST) for other in given if other.endswith(_SERVICE_HOST))
+    is_of_service = any(_SERVICE_SUFFIX.fullmatch(name.removeprefix(service)) for service in services)
+    return is_of_service or name.startswith(IGNORED_PREFIXES)
 
 
 def _describe_unknown(name: str, known: Iterable[str]) -> str:

@@ -95,7 +95,7 @@ def parse_callback_url(text: object) -> object:
 
 
 def parse_amqp_url(text: object) -> object:
-    if _is_split_by_password(str(text)):
+    if _is_split_by_password(str(text)) or _has_user_as_host(str(text)):
         raise ValueError(_BAD_PASSWORD)
     if not _has_host(str(text), "amqp", "amqps"):
         raise ValueError("must have the form amqp://user:password@host:port/vhost")
@@ -122,6 +122,16 @@ def _is_split_by_password(url: str) -> bool:
     """True if a delimiter in the password makes the URL invalid, or moves its host into the path."""
     has_delimiter = re.match(r"\w+://[^:/]*:.*[/?#\[\]].*@", url) is not None
     return has_delimiter and (not _has_valid_port(url) or re.search("@.*[:/]", urlsplit(url).path) is not None)
+
+
+def _has_user_as_host(url: str) -> bool:
+    """True if the URL parses, but a delimiter in the password cuts off its host, as in ``amqp://user:#word@host``."""
+    if not _has_valid_port(url):
+        return False
+    parts = urlsplit(url)
+    first_option_name = parts.query.partition("=")[0]
+    starts_with_delimiter = parts.netloc.endswith(":") and "@" not in parts.netloc and "@" in url
+    return starts_with_delimiter or "@" in parts.fragment or "@" in first_option_name
 
 
 def _has_host(url: str, *schemes: str) -> bool:

@@ -11,6 +11,7 @@ import re
 import shlex
 import sqlite3
 from contextlib import closing
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -22,8 +23,19 @@ _SPECIAL_IN_DOUBLE_QUOTES: Final = re.compile(r'["$`\\!]')
 
 
 def default_database(data_dir: Path) -> Path:
-    """Return the SQLite file that a data directory uses if no database is configured."""
+    """Return the SQLite file that a data directory uses if no database is configured. It is the same for each call."""
+    return decide_database(data_dir.absolute())
+
+
+@cache
+def decide_database(data_dir: Path) -> Path:
+    """Decide once in each process, because a start changes the files that the answer depends on."""
     return _find_earlier_database(data_dir) or _own_database(data_dir)
+
+
+def has_database(folder: Path) -> bool:
+    """Whether any folder is a data directory with a database, as of now."""
+    return os.path.exists(_own_database(folder)) or _find_earlier_database(folder) is not None
 
 
 def describe_earlier_database(data_dir: Path) -> str | None:
@@ -32,10 +44,10 @@ def describe_earlier_database(data_dir: Path) -> str | None:
     Never advise a setting: once a folder above has moved, it would open an empty database.
     Never advise moving or deleting the earlier file, which other folders may share.
     """
-    earlier = _find_earlier_database(data_dir)
-    if earlier is None:
-        return None
+    earlier = default_database(data_dir)
     own = _own_database(data_dir)
+    if earlier == own:
+        return None
     commands = _copy_commands(earlier, own)
     if os.path.isfile(trial_file(earlier)):
         # If the trial was used last, it has the valid tokens.

@@ -34,11 +34,11 @@ class _Rollback(Exception):
 
 
 class Source:
-    """A data folder with an SQLite database."""
+    """A data folder with an SQLite database. `file` is for a database that an earlier release put elsewhere."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, file: Path | None = None) -> None:
         self.folder = folder.absolute()
-        self.file = self.folder / DATABASE_FILE
+        self.file = file or self.folder / DATABASE_FILE
         self.trial_file = trial_file(self.file)
         self.store = self.folder / STORE_FOLDER
         self._url = sqlite_url(self.file)

@@ -7,6 +7,7 @@ file for the truth: it would pay again, and finish deletions that removed nothin
 from __future__ import annotations
 
 import os
+import shlex
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from typing import Final
@@ -88,15 +89,22 @@ def read_mark() -> StoreMark | None:
 
 
 def describe_forgotten_store(settings: Settings) -> str | None:
-    """The warning for SQLite's default store, which is never refused, if the database has marked another one."""
+    """The error for SQLite's default store, if the database has marked another one."""
     mark = None if is_trial() else read_mark()
     if mark is None:
         return None
     store = Store(store_url(settings))
     with suppress(StoreUnavailable):
         if not store.exists(mark.path):
-            return mark.describe_absence(store)
+            return f"PARSEGATE_RESULTS_URL is not set. {mark.describe_absence(store)} {_advise_on_move(mark, store)}"
     return None
+
+
+def _advise_on_move(mark: StoreMark, store: Store) -> str:
+    advice = "To move to the default store, copy the earlier one's files into it"
+    if not os.path.isabs(mark.location):
+        return f"{advice}."
+    return f"{advice}:\n  {shlex.join(['cp', '-a', f'{mark.location}/.', describe_store(store)])}"
 
 
 def write_new_mark(store: Store) -> StoreMark:
@@ -135,7 +143,7 @@ def renew_mark(store: Store) -> None:
     else:
         # A new file would belong to this process's user, who may be root.
         with store_errors("written", is_local=True):
-            os.utime(store.folder / mark.path)
+            os.utime(store.local_path(mark.path))
     seen_here = replace(mark, location=describe_store(store))
     if seen_here != mark:
         with transaction():

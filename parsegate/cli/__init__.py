@@ -78,6 +78,11 @@ COMMAND_GROUPS: Final = {
 }
 """The commands under their headings in ``--help``."""
 COMMANDS: Final = {name: command for group in COMMAND_GROUPS.values() for name, command in group.items()}
+UPLOADING_COMMANDS: Final = frozenset(
+    {"parse", "submit", "compare", "live-check", "jobs retry", "jobs redo", "up", "gateway", "worker", "clock"}
+)
+"""These can make the provider get a document, so they stop on a misspelt safeguard."""
+HELP_OPTIONS: Final = ("-h", "--help")
 
 
 class LazyGroup(click.Group):
@@ -95,6 +100,19 @@ class LazyGroup(click.Group):
         assert isinstance(command, click.Command)
         return command
 
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        """Check the safeguards before one of the `UPLOADING_COMMANDS` runs."""
+        resolved = super().resolve_command(ctx, args)
+        can_upload = not UPLOADING_COMMANDS.isdisjoint([args[0], " ".join(args[:2])])
+        only_explains = ctx.resilient_parsing or any(option in args for option in HELP_OPTIONS)
+        if can_upload and not only_explains:
+            from domain.settings import check_safeguards
+
+            check_safeguards()
+        return resolved
+
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         """Complete the commands without loading them."""
         names = [CompletionItem(name, help=lazy.help) for name, lazy in COMMANDS.items() if name.startswith(incomplete)]
@@ -108,7 +126,7 @@ class LazyGroup(click.Group):
                 formatter.write_dl([(name.ljust(width), lazy.help) for name, lazy in commands.items()])
 
 
-@click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help"]})
+@click.group(cls=LazyGroup, context_settings={"help_option_names": list(HELP_OPTIONS)})
 @click.version_option(package_name="parsegate")
 def cli() -> None:
     """Parsegate is a gateway for LlamaParse. It enforces budgets and rate limits, and recovers from failures without

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import re
+import stat
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import Any, Final
 
 import httpx
@@ -13,19 +16,20 @@ import psycopg
 
 import parsegate_client
 from domain.config.proxies import Proxies
-from domain.config.sources import SECRET_KEY_FILE, URL_FILE, redact_url
+from domain.config.sources import SECRET_KEY_FILE, URL_FILE, read_dotenv, redact_url
 from domain.errors import ADD_CREDITS, NO_CREDITS, BadSetting, ParsegateError, StoreUnavailable
 from domain.job.local_choice import EffectiveMode
 from domain.reach import EVERYTHING, Reach
-from domain.settings import Mode, SandboxMode, Settings, find_unknown_settings
+from domain.settings import Mode, SandboxMode, Settings, check_server_settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
 from models.admin import shared_settings
 from models.admin.credit_outage import is_out_of_credits, stale_refusal_age
 from models.admin.gauges import overdue_s
 from models.admin.runtime_settings import mode_of_process
 from models.db.database import close_connection, is_postgres, open_database, server_now, server_version
+from models.db.engines import check_sqlite_version
 from models.db.startup import check_startup_settings, database_url
-from models.importing.startup import check_import_finished, describe_unimported_data
+from models.importing.startup import check_import_finished, describe_unimported_data, is_import_due
 from models.migrations import check_schema
 from models.money import drifts
 from models.money.ledger_check import find_ledger_inconsistencies
@@ -62,6 +66,8 @@ MIN_DISTINCT_KEY_BYTES: Final = 8
 MIN_SECRET_LENGTH: Final = 16
 NEW_KEY_COMMAND: Final = "python3 -c 'import secrets; print(secrets.token_hex(32))'"
 MAX_LEDGER_FINDINGS: Final = 20
+_SECRET_NAME: Final = re.compile(r"(PASSWORD|SECRET|KEY|TOKEN|DATABASE_URL|AMQP_URL|ALERT_URL)$")
+"""Compose's passwords count too, although they are no settings."""
 
 
 def run_checks(settings: Settings, errors: list[str], management_url: str | None = None) -> Iterator[Finding]:
@@ -73,6 +79,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         management_url: RabbitMQ's management URL, to also check its policies.
     """
     yield from _check_settings(settings, errors)
+    yield from _check_dotenv_mode()
     yield _check_secret_key(settings)
     yield from _check_webhook_secret(settings)
     reachable = run_check(
@@ -80,7 +87,8 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
     )
     yield reachable
     if (unimported := describe_unimported_data(settings)) is not None:
-        yield Finding("SQLite data", True, *unimported, is_warning=True)
+        stops_start = reachable.ok and is_import_due()
+        yield Finding("SQLite data", not stops_start, *unimported, is_warning=not stops_start)
     mode = EffectiveMode(settings.effective_mode, settings.mode_source)
     discrepancies = 0
     has_trial_data = False
@@ -222,7 +230,18 @@ def _check_settings(settings: Settings, errors: list[str]) -> Iterator[Finding]:
         yield start
 
 
+def _check_dotenv_mode(path: Path = Path(".env")) -> Iterator[Finding]:
+    """Warn if every user can read the secrets in ``.env``, as after a plain copy of ``.env.example``."""
+    try:
+        has_secrets = any(_SECRET_NAME.search(name) for name in read_dotenv(path))
+    except BadSetting:  # The check of the settings reports that.
+        return
+    if has_secrets and path.stat().st_mode & stat.S_IROTH:
+        yield Finding(".env", True, "it holds secrets, and every user may read it", "chmod 600 .env", is_warning=True)
+
+
 def _check_required_settings(settings: Settings) -> str:
+    check_server_settings(settings)
     # `up` uses the key in the data folder, also with RabbitMQ. In embedded mode it is enough that it will create one.
     has_key_file = (settings.data_dir / SECRET_KEY_FILE).exists()
     uses_key_file = not settings.secret_key and (has_key_file or settings.amqp_url is None)
@@ -264,6 +283,8 @@ def _check_webhook_secret(settings: Settings) -> Iterator[Finding]:
 
 def _check_database(settings: Settings) -> str:
     url = database_url(settings)
+    if url.startswith("sqlite:"):
+        check_sqlite_version()
     check_database_file(url)
     open_database(url)
     try:

@@ -35,8 +35,8 @@ def check_store(settings: Settings, *, has_database: bool) -> Iterator[Finding]:
 
 def _find_mark_problem(settings: Settings) -> Finding | None:
     if not needs_mark(settings):
-        warning = describe_forgotten_store(settings)
-        return None if warning is None else Finding("stored files", True, warning, is_warning=True)
+        refusal = describe_forgotten_store(settings)
+        return None if refusal is None else Finding("store", False, refusal)
     store = Store(store_url(settings), spool=settings.data_dir)
     mark = read_mark()
     if mark is not None:

@@ -13,26 +13,23 @@ from typing import Final, TextIO
 
 from pydantic import SecretStr
 
-from domain.config.sources import DATABASE_FILE, LOCK_FILE, PRIVATE_FILES, SECRET_KEY_FILE, STORE_FOLDER, moved_note
-from domain.config.trial_locations import SIMULATED_SINCE_FILE, sqlite_path, trial_file
+from domain.config.sources import LOCK_FILE, SECRET_KEY_FILE, moved_note
+from domain.config.trial_locations import sqlite_path
 from domain.errors import BadSetting, StoreUnavailable
 from domain.settings import Settings
-from models.db.default_database import default_database
+from models.db.default_database import has_database
 from models.db.moved_advice import MOVED_ADVICE
+from models.storage.data_directory import DATABASE_FILES, INTERNAL_NAMES
 
-USERS_LOCK_FILE: Final = "parse-lock"
-"""Every ``parsegate parse`` that uses the directory's server holds a shared lock on this file."""
 OFFLINE_MARK: Final = " (for --mode local only)"
 """Follows the URL in the lock file if the server was started without the API key, for a local run."""
-_DATABASE_FILES: Final = (DATABASE_FILE, trial_file(Path(DATABASE_FILE)).name)
-_INTERNAL_NAMES: Final = (*PRIVATE_FILES, USERS_LOCK_FILE, SIMULATED_SINCE_FILE, STORE_FOLDER)
 
 
 def is_internal(path: Path, data_dir: Path) -> bool:
     """Whether an absolute path is, or is below, something that Parsegate keeps in this or another data directory."""
     return any(
-        (part.name in _INTERNAL_NAMES or part.name.startswith(_DATABASE_FILES))
-        and (part.parent == data_dir or os.path.exists(default_database(part.parent)))
+        (part.name in INTERNAL_NAMES or part.name.startswith(DATABASE_FILES))
+        and (part.parent == data_dir or has_database(part.parent))
         for part in (path, *path.parents)
     )
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import socket
+import sys
 from collections.abc import Callable, Container, Iterator
 from dataclasses import replace
-from datetime import datetime
 from functools import partial
 from typing import Final
 
@@ -25,38 +25,37 @@ from actors.roles import Role
 from actors.scheduler.retention import apply_retention
 from actors.startup import build_context, check_parsers, close_context, store_configured_mode
 from domain.config.servers import display_address
-from domain.config.sources import SECRET_KEY_FILE, TOKEN_FILE, URL_FILE
-from domain.errors import NotFound, RequestRejected
+from domain.config.sources import SECRET_KEY_FILE, URL_FILE
 from domain.settings import Mode, Settings
 from gateway.publishing.publisher import EmbeddedPublisher
 from gateway.server.threaded import bind
 from models.admin.runtime_settings import workers_mode
-from models.admin.tokens import TokenScope, create_token, find_bearer, revoke_token
 from models.db.database import DatabaseClock, close_connection, is_postgres, open_database
 from models.db.startup import check_startup_settings, database_url, open_shared_database, wait_for
-from models.importing.startup import check_import_finished, warn_about_database
+from models.importing.startup import check_database, check_import_finished
 from models.importing.target import is_in_use
 from models.jobs.attempts import last_sent_before
 from models.migrations import migrate
+from models.storage.data_directory import create_data_dir
 from models.storage.store import StoreGuard
 from models.trial.marker import DataSet
 from models.trial.selection import Provider, open_data_for
 from models.trial.watcher import exit_process, watching
+from parsegate.runtime.admin_token import ensure_admin_token
 from parsegate.runtime.data_folder import (
     OFFLINE_MARK,
     check_not_moved,
     lock_data_dir,
-    read_line,
     with_secret_key,
     write_private,
 )
 from parsegate.runtime.gateway import running_gateway, serving, thread_pool
 from parsegate.runtime.scheduler import running_scheduler
+from parsegate.runtime.second_ledger import SecondLedger, check_key_use, record_key_use
 from parsegate.runtime.supervisor import Component, RunningServer
 
 WORKER_THREADS: Final = 8
 STOP_MS: Final = 10_000
-ADMIN_NAME: Final = "admin of the data folder"
 
 ProviderOverride = Callable[[Settings, socket.socket], contextlib.AbstractContextManager[Settings]]
 """Starts a stand-in for the provider, given the settings and the gateway's socket, and yields settings that use it."""
@@ -71,6 +70,7 @@ def running_up(
     *,
     is_idle: bool = False,
     is_offline: bool = False,
+    command_mode: Mode | None = None,
     background_jobs: Container[str] = (),
     before_work: Callable[[], None] = lambda: None,
 ) -> Iterator[RunningServer]:
@@ -82,12 +82,14 @@ def running_up(
         is_idle: an embedded stack answers requests but runs no job until its `start_work` is called.
             Other commands cannot join it until then. This is how a command runs its own server.
         is_offline: an embedded stack leaves the installation's mode as it is, and only local runs can join it.
+        command_mode: the ``--mode`` of the command that runs an idle stack.
         background_jobs: for an embedded stack's `Context`. The caller may fill it until `start_work`.
         before_work: called once the data is open, before any job runs.
 
     Raises:
         Misconfigured, StoreUnavailable: the message says how to fix it.
     """
+    create_data_dir(settings)
     with contextlib.ExitStack() as stack:
         # Lock before binding, so that a second start reports the running process instead of a busy port.
         lock = stack.enter_context(lock_data_dir(settings.data_dir)) if settings.amqp_url is None else None
@@ -98,14 +100,15 @@ def running_up(
         had_key = bool(settings.secret_key) or (settings.data_dir / SECRET_KEY_FILE).exists()
         settings = with_secret_key(settings)
         check_startup_settings(settings)
+        identity = identify_provider(settings) if provider is None else Provider(DataSet.TRIAL)
+        is_local = (command_mode or settings.mode) is Mode.MOCK
+        settings = _without_second_ledger(settings, identity, is_local=is_local, is_command=is_idle)
         _migrate(settings)
         if lock is None:
             open_shared_database(settings)
         check_import_finished()
-        warn_about_database(settings)
-        databases = open_data_for(
-            settings, identify_provider(settings) if provider is None else Provider(DataSet.TRIAL)
-        )
+        databases = open_data_for(settings, identity)
+        check_database(settings)
         # This comes before joining, because this process's own store watcher would count as another process.
         keeps_mode = is_offline or (is_idle and _would_take_others_live(settings))
         guard = stack.enter_context(joining(settings, Role.COMMAND if is_idle else Role.UP))
@@ -130,7 +133,7 @@ def running_up(
             idle_queues = partial(actors.broker.consumer_status.idle_queues, worker)
             gateway = stack.enter_context(running_gateway(settings, listener, idle_queues, guard=guard))
             running = RunningServer(gateway.url, (*scheduler, *gateway.components))
-        _ensure_admin_token(settings, DatabaseClock()(), is_command=is_idle)
+        ensure_admin_token(settings, DatabaseClock()(), is_command=is_idle)
         write_private(settings.data_dir / URL_FILE, running.url)
 
         def share() -> None:
@@ -138,12 +141,35 @@ def running_up(
                 print(running.url + (OFFLINE_MARK if is_offline else ""), file=lock, flush=True)
 
         def start_work() -> None:
+            if identity.data_set is not DataSet.TRIAL and not is_local:
+                record_key_use(settings)
             running.start_work()
             share()
 
         if not is_idle:
             share()
         yield replace(running, start_work=start_work) if is_idle else running
+
+
+def _without_second_ledger(settings: Settings, provider: Provider, *, is_local: bool, is_command: bool) -> Settings:
+    """Raise `SecondLedger`, or in local mode go on without the key, so that no later switch can use it.
+
+    A command records the key only when it starts to work, because a dry run uses none.
+    """
+    if provider.data_set is DataSet.TRIAL:
+        return settings
+    try:
+        if is_command:
+            check_key_use(settings)
+        else:
+            record_key_use(settings)
+    except SecondLedger as refusal:
+        if not is_local:
+            raise
+        if not is_command:
+            print(f"warning: This server runs without the API key. {refusal}", file=sys.stderr, flush=True)
+        return settings.model_copy(update={"api_key": None})
+    return settings
 
 
 def _warn_if_key_was_lost() -> None:
@@ -240,27 +266,3 @@ def running_worker(
     finally:
         worker.stop(STOP_MS)
         actors.broker.close()
-
-
-def _ensure_admin_token(settings: Settings, now: datetime, *, is_command: bool) -> None:
-    """Create the data directory's admin token (mode 0600), unless a valid one is there."""
-    path = settings.data_dir / TOKEN_FILE
-    if path.exists() and find_bearer(read_line(path) or "", now) is not None:
-        return
-    try:
-        token = create_token(ADMIN_NAME, TokenScope.ADMIN, now=now)
-    except RequestRejected:
-        token = create_token(f"{ADMIN_NAME}, {now:%Y-%m-%d %H:%M:%S.%f}", TokenScope.ADMIN, now=now)
-        if _has_lost_first_token(settings, is_command=is_command):
-            with contextlib.suppress(NotFound):  # It was revoked already.
-                revoke_token(ADMIN_NAME, now)
-    write_private(path, token)
-
-
-def _has_lost_first_token(settings: Settings, *, is_command: bool) -> bool:
-    """Whether the database's first admin token was this folder's. Otherwise another folder's server may rely on it."""
-    if settings.database_url is None:
-        return True
-    has_served = (settings.data_dir / URL_FILE).exists()
-    is_file_missing = not (settings.data_dir / TOKEN_FILE).exists()
-    return has_served and is_file_missing and not is_command

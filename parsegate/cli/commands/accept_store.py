@@ -41,7 +41,9 @@ def run_accept_store(*, is_confirmed: bool) -> None:
         check_import_finished()
         old = None if is_trial() else read_mark()
         if old is None and not needs_mark(settings):
-            click.echo("Nothing was changed. A trial's store and SQLite's default store are never refused.")
+            click.echo(
+                "Nothing was changed. A trial's store is not checked, nor is SQLite's while it has used no other."
+            )
             return
         store = Store(store_url(settings), spool=settings.data_dir, patience_s=WORKER_PATIENCE_S)
         if old is not None and store.exists(old.path):

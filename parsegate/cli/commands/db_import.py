@@ -11,6 +11,7 @@ from domain.config.sources import SECRET_KEY_FILE, TOKEN_FILE, redact_url
 from domain.config.storage_quotas import format_size
 from domain.money.amounts import format_credits_with_unit
 from domain.settings import read_settings
+from models.storage.data_directory import keep_out_of_git
 from parsegate.cli.commands.parameters import confirm
 from parsegate.cli.commands.step_progress import show_progress
 from parsegate.cli.formatting import pluralize
@@ -31,6 +32,7 @@ def run_import(folder: Path, *, is_confirmed: bool) -> None:
             if not is_confirmed and not confirm("Move it?"):
                 raise click.Abort
             _print_summary(plan, move(plan, show_progress))
+            keep_out_of_git(plan.settings.data_dir)
         _print_leftovers(plan)
 
 

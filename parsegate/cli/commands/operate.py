@@ -26,6 +26,7 @@ from models.importing.startup import warn_about_database
 from models.migrations import migrate
 from models.money.budgets import find_balances, set_budget
 from models.recovery.checkpoint import mark_restored, unmark_restored
+from models.storage.data_directory import create_data_dir
 from models.trial.marker import DataSet
 from parsegate.cli.commands.parameters import CALLER_ID, NAME, USD, Choice, confirm
 from parsegate.cli.commands.state import database_to_read
@@ -249,6 +250,8 @@ def migrate_schema(new_installation: bool) -> None:
     settings = read_settings()
     url = database_url(settings)
     check_not_moved(url)
+    if settings.database_url is None:
+        create_data_dir(settings)
     open_database(url)
     applied = migrate(new_installation=new_installation)
     close_connection()
@@ -322,6 +325,7 @@ def restored(yes: bool, undo: bool, simulator: bool, store_only: bool) -> None:
         raise click.Abort
     with ExitStack() as stack:
         if settings.amqp_url is None:
+            create_data_dir(settings)
             stack.enter_context(lock_data_dir(settings.data_dir))
         stack.enter_context(existing_database(settings, data_set))
         restore = mark_restored(server_now())

@@ -12,7 +12,7 @@ import click
 
 from domain.config.sources import redact_url
 from domain.errors import BadSetting
-from domain.settings import Mode, Settings, read_settings
+from domain.settings import Mode, Settings, check_server_settings, read_settings
 from domain.telemetry.logs import configure_logs
 from parsegate.cli.commands.parameters import PORT
 from parsegate.cli.formatting import mode_name
@@ -48,7 +48,7 @@ def up(host: str, port: int, proxy_headers: str | None, simulator: bool) -> None
     from parsegate.runtime.supervisor import wait_for_signal
 
     configure_telemetry("up")
-    settings, provider = _read_settings(proxy_headers), None
+    settings, provider = _read_settings(proxy_headers, simulator=simulator), None
     print_location_warnings(settings)
     if simulator:
         from parsegate.runtime.simulator import running_simulator
@@ -61,8 +61,12 @@ def up(host: str, port: int, proxy_headers: str | None, simulator: bool) -> None
         wait_for_signal(gateway.components)
 
 
-def _read_settings(proxies: str | None) -> Settings:
-    return read_settings() if proxies is None else read_settings({**os.environ, "PARSEGATE_TRUSTED_PROXIES": proxies})
+def _read_settings(proxies: str | None = None, *, simulator: bool = False) -> Settings:
+    settings = read_settings(None if proxies is None else {**os.environ, "PARSEGATE_TRUSTED_PROXIES": proxies})
+    if simulator:
+        settings = settings.for_simulator()
+    check_server_settings(settings)
+    return settings
 
 
 @click.command()
@@ -83,8 +87,9 @@ def gateway(host: str, port: int, proxy_headers: str | None) -> None:
     from parsegate_local.pool import ParserPool
 
     configure_telemetry("gateway")
+    settings = _read_settings(proxy_headers)
     listener = bind(host, port)
-    settings = require_secret_key(_read_settings(proxy_headers))
+    require_secret_key(settings)
     with joining_shared_data(settings, Role.GATEWAY) as guard:
         with closing(ParserPool(settings=settings)) as parsers:
             warn_about_parsers(parsers, guard)
@@ -113,7 +118,7 @@ def worker(processes: int, threads: int, queues: str | None, metrics_port: int |
     from models.db.database import close_connection, server_now
 
     configure_logs()
-    settings = read_settings()
+    settings = _read_settings()
     with joining_shared_data(require_secret_key(settings), Role.WORKER) as guard:
         _warn_of_local_work(settings)
         is_explicit = settings.mode is not None
@@ -158,7 +163,7 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
     from parsegate.runtime.supervisor import wait_for_signal
 
     configure_logs()
-    settings = require_secret_key(read_settings())
+    settings = require_secret_key(_read_settings())
     if metrics_port is not None:
         from prometheus_client import start_http_server
 

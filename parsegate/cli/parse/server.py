@@ -16,19 +16,20 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TextIO
 from urllib.parse import urlsplit
 
-from domain.config.sources import LOCK_FILE, redact_url
+from domain.config.sources import LOCK_FILE, USERS_LOCK_FILE, redact_url
 from domain.errors import BadSetting, StoreUnavailable
 from domain.ids import NO_USER
 from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.states import FINAL, JobState
 from domain.settings import Mode, Settings
 from domain.telemetry.logs import configure_logs
+from models.storage.data_directory import create_data_dir
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, connect
 from parsegate.cli.loading import loading_modules
 from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, post_in_batches, read_status
 from parsegate.cli.parse.manifest import Origin
 from parsegate.cli.parse.records import Job
-from parsegate.runtime.data_folder import OFFLINE_MARK, USERS_LOCK_FILE, is_locked, read_line, wait_for_lock
+from parsegate.runtime.data_folder import OFFLINE_MARK, is_locked, read_line, wait_for_lock
 from parsegate_client import APIError, Client
 
 if TYPE_CHECKING:
@@ -142,6 +143,11 @@ def open_server(
         BadSetting: a setting is missing, the server is too old, or it cannot do what a flag asks for.
         parsegate_client.ParsegateError: the server is unreachable or rejects the token.
     """
+    if simulator:
+        settings = settings.for_simulator()
+    override = settings.local_override if mode is None else None
+    if override is not None:
+        note(f"{override.cause}, so this run is local.")
     with contextlib.ExitStack() as stack:
         name = str(settings.data_dir.resolve())
         own = None
@@ -149,13 +155,16 @@ def open_server(
         if settings.client_url is not None:
             name = redact_url(settings.client_url)
         elif settings.client_token is None and settings.amqp_url is None:
-            start = partial(_embedded_stack, settings, simulator=simulator, note=note, mode=mode)
-            own = stack.enter_context(_local_server(settings.data_dir, start, note, mode))
+            create_data_dir(settings)
+            # Like --mode local, an override leaves the installation's mode and its paid work alone.
+            own_mode = mode if override is None else Mode.MOCK
+            start = partial(_embedded_stack, settings, simulator=simulator, note=note, mode=own_mode)
+            own = stack.enter_context(_local_server(settings.data_dir, start, note, own_mode))
             is_joined = own is None
         client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
         status = read_status(client)
         command_mode = CommandMode.of(mode, settings, status, upload_local=upload_local)
-        if command_mode.overrides_server:
+        if command_mode.overrides_server and override is None:
             note(STAYS_LOCAL)
         provider_origin, parser = _describe_provider(status)
         origin = provider_origin
@@ -218,7 +227,6 @@ def _local_server(folder: Path, start: Start, note: Note, mode: Mode | None) -> 
     """Make sure that a server runs on the data folder. Yield it if this process runs it."""
     with contextlib.ExitStack() as stack:
         try:
-            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             users = stack.enter_context((folder / USERS_LOCK_FILE).open("a"))
         except OSError as error:
             raise StoreUnavailable(f"Cannot use the data directory {folder}: {error.strerror}.") from error
@@ -274,6 +282,13 @@ def _embedded_stack(settings: Settings, *, simulator: bool, note: Note, mode: Mo
         provider = running_simulator
     background_jobs: set[str] = set()
     with running_up(
-        settings, "127.0.0.1", 0, provider, is_idle=True, is_offline=is_offline, background_jobs=background_jobs
+        settings,
+        "127.0.0.1",
+        0,
+        provider,
+        is_idle=True,
+        is_offline=is_offline,
+        command_mode=mode,
+        background_jobs=background_jobs,
     ) as running:
         yield OwnServer(settings, running, note, is_offline, background_jobs)

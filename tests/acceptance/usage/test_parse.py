@@ -18,7 +18,7 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from parsegate.runtime.data_folder import USERS_LOCK_FILE
+from domain.config.sources import USERS_LOCK_FILE
 from tests.support.commands.parse import PARSEGATE, at_noon, job_states, parse, pdf, real
 from tests.support.commands.parse_fixtures import in_tmp_path, shared_site, simulator, site
 from tests.support.provider.other_provider import serve_other_provider

@@ -129,7 +129,7 @@ def test_files_that_are_in_neither_store_are_refused(move):
     assert_refused(move, "PARSEGATE_RESULTS_URL")
 
 
-def test_postgresql_beside_live_data_warns_until_it_is_imported(move, start_program):
+def test_postgresql_beside_live_data_does_not_start_until_it_is_imported(move, start_program):
     move.new = move.old
 
     migrated = move.command("db", "migrate")
@@ -137,7 +137,7 @@ def test_postgresql_beside_live_data_warns_until_it_is_imported(move, start_prog
     assert "not imported" in migrated.stderr
     assert "not imported" in move.command("doctor").output
     with start_program("up", "--port", "0", environment=move.environment) as server:
-        server.ready_url()
+        assert server.wait() == 1
         assert "not imported" in server.output
 
     move.run()

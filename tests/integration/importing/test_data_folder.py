@@ -10,7 +10,7 @@ from models.importing.errors import CannotImport
 from models.importing.target import is_in_use
 from models.storage.mark import make_first_mark
 from models.storage.store import Store
-from parsegate.runtime.stack import ADMIN_NAME
+from parsegate.runtime.admin_token import ADMIN_NAME
 from tests.integration.importing.installations import bound_to
 from tests.support.failed_imports import MARKED, kill_after
 
@@ -33,7 +33,7 @@ def test_a_start_on_the_empty_target_costs_neither_the_commands_nor_the_clients_
     move.new = move.old
     move.in_source("UPDATE token SET name = ?", ADMIN_NAME)
     held_by_clients = token_in(move.old)
-    with start_program("up", "--port", "0", environment=move.environment) as server:
+    with start_program("up", "--port", "0", "--simulator", environment=move.environment) as server:
         server.ready_url()
 
     output = move.run()
@@ -162,9 +162,9 @@ def test_a_source_that_has_marked_another_store_is_imported_only_after_accepting
     with pytest.raises(CannotImport, match="/volume"):
         move.run()
 
-    assert "stored files: WARNING" in move.command("doctor", **old).output
+    assert "store: FAILED" in move.command("doctor", **old).output
     move.command("db", "accept-store", "--yes", **old)
-    assert "stored files" not in move.command("doctor", **old).output
+    assert "store: FAILED" not in move.command("doctor", **old).output
     move.run()
 
 

@@ -17,6 +17,8 @@ from tests.support.plan import PRO_PLAN
 from tests.support.system.servers import tail
 
 OWN_SETTINGS = ("PARSEGATE_", "LLAMA_CLOUD_", "LLAMAPARSE_", "SERVICE_MODE", "OTEL_", "COLUMNS", "LINES")
+NO_HOME_NOTE = {"XDG_STATE_HOME": os.devnull}
+"""Parsegate cannot keep its list of data directories there, so it leaves the home directory alone and stops nothing."""
 _numbers = itertools.count(1)
 
 
@@ -26,7 +28,7 @@ class ProgramFailed(Exception):
 
 def environment_without_settings() -> dict[str, str]:
     """Return this process's environment without Parsegate's settings and the terminal's size."""
-    return {key: value for key, value in os.environ.items() if not key.startswith(OWN_SETTINGS)}
+    return {key: value for key, value in os.environ.items() if not key.startswith(OWN_SETTINGS)} | NO_HOME_NOTE
 
 
 def run_in(folder: Path, *command: str) -> subprocess.CompletedProcess[str]:

@@ -13,7 +13,7 @@ from domain.config.servers import display_address
 from domain.config.trial_locations import sqlite_path, trial_file, trial_sqlite_url
 from domain.ids import token_digest
 from domain.settings import read_settings
-from models.db.default_database import describe_earlier_database
+from models.db.default_database import decide_database, describe_earlier_database
 from models.db.startup import database_url
 from parsegate.cli.output import print_location_warnings
 from parsegate.runtime.data_folder import is_internal
@@ -100,6 +100,16 @@ def test_the_empty_file_of_a_failed_copy_is_no_database(tmp_path):
     assert database_of(tmp_path / "Case #1") == earlier
 
 
+def test_a_process_keeps_its_database_when_its_start_marks_the_folder_as_served(tmp_path):
+    create(tmp_path / "Case ")
+    first = database_of(tmp_path / "Case #1")
+
+    create(tmp_path / "Case #1/url")
+
+    assert database_of(tmp_path / "Case #1") == first == tmp_path / "Case #1/parsegate.db"
+    assert describe_earlier_database(tmp_path / "Case #1") is None
+
+
 def test_the_secrets_of_a_folder_with_an_earlier_database_are_no_documents(tmp_path):
     create(tmp_path / "Case ")
     create(tmp_path / "Case #1/url")
@@ -141,6 +151,7 @@ def test_the_advised_commands_keep_a_superseded_database(tmp_path):
     own.with_name("admin-token").write_text("current")
 
     subprocess.run(["bash", "-ec", "\n".join(advised_commands(own.parent))], check=True)
+    decide_database.cache_clear()  # as in the next process
 
     assert (database_of(own.parent), own.with_name("parsegate.db.older").read_bytes()) == (own, older)
 
@@ -171,6 +182,7 @@ def test_the_advised_command_copies_the_database_with_its_log(tmp_path, name, pl
         earlier.executescript("PRAGMA journal_mode = wal; CREATE TABLE paid (page); INSERT INTO paid VALUES (7);")
         [command] = advised_commands(folder)
         subprocess.run(["bash", "-c", command], check=True)
+    decide_database.cache_clear()  # as in the next process
 
     assert (database_of(folder), describe_earlier_database(folder)) == (folder / "parsegate.db", None)
     with closing(sqlite3.connect(database_of(folder))) as own:
