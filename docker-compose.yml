@@ -1,6 +1,6 @@
 # Parsegate with RabbitMQ and PostgreSQL, one container per service.
 #
-#   cp .env.example .env          # then fill it in; secrets have no defaults
+#   install -m 600 .env.example .env   # then fill it in; secrets have no defaults
 #   chmod -R a+rX rabbitmq.conf definitions.json deploy
 #   docker compose up --detach --wait
 #   docker compose exec gateway parsegate token create --name uploads --scope submit

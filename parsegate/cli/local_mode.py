@@ -15,7 +15,7 @@ from parsegate_client import Client
 
 MAX_LOOKUP_VALUES: Final = 1000
 """The server's limit for one request."""
-STAYS_LOCAL: Final = "PARSEGATE_MODE or SERVICE_MODE names local mode, so this is local, although the server is not."
+STAYS_LOCAL: Final = "This command's settings choose local mode, so this is local, although the server is not."
 
 upload_local_option: Final = click.option(
     "--upload-local",

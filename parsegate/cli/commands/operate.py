@@ -19,7 +19,7 @@ from domain.money.budgets import BudgetKey, BudgetScope, Period
 from domain.settings import Settings, read_settings
 from gateway.http.responses import json_number
 from models.admin.audit_log import OPERATOR
-from models.admin.tokens import TokenScope, create_token, list_tokens, revoke_token
+from models.admin.tokens import TokenScope, create_token, describe_access, get_token_by_name, list_tokens, revoke_token
 from models.db.database import close_connection, open_database, server_now, transaction
 from models.db.startup import database_url
 from models.importing.startup import warn_about_database
@@ -51,8 +51,8 @@ def token() -> None:
 @click.option("--name", required=True, type=NAME, help="A unique name for the token.")
 @click.option("--scope", required=True, type=Choice([scope.value for scope in TokenScope]), help="Its permissions.")
 @click.option("--tenant", default=DEFAULT_TENANT, show_default=True, type=NAME, help="The tenant that it belongs to.")
-@click.option("--user", "user_id", type=CALLER_ID, help="Attribute its jobs to this user and the user's budget.")
-@click.option("--private", "is_private", is_flag=True, help="With --user: see and reuse only that user's documents.")
+@click.option("--user", "user_id", type=CALLER_ID, help="Limit it to this user's documents, spending and budget.")
+@click.option("--private", "is_private", is_flag=True, help="With --user: share no pages with other users.")
 @click.option("--expires", default=None, help="A lifetime (90d, 12h) or a time with a UTC offset. Default: never.")
 @click.option("--budget-usd", type=USD, help="Its daily budget. Change it later with 'parsegate budget set'.")
 def create(
@@ -88,20 +88,8 @@ def create(
                 is_private=is_private,
             )
         click.echo(secret)
-    if user_id is not None and not is_private:
-        click.echo(_describe_wide_reach(TokenScope(scope), tenant), err=True)
-
-
-def _describe_wide_reach(scope: TokenScope, tenant: str) -> str:
-    """Say what a token can read although it is bound to a user."""
-    if scope is TokenScope.ADMIN:
-        return (
-            "This token has the admin scope, so it can read the documents and spending of every user in every tenant."
-        )
-    return (
-        f"This token can read the documents, files and spending of every user in tenant {tenant}. "
-        "For a token that sees only its user's, add --private."
-    )
+        if user_id is not None and not is_private:
+            click.echo(describe_access(get_token_by_name(name)), err=True)
 
 
 def _set_daily_budget(name: str, usd: Decimal, settings: Settings, now: datetime) -> None:

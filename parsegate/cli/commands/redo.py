@@ -7,6 +7,8 @@ from typing import Any, Final
 
 import click
 
+from domain.errors import BadSetting
+from domain.settings import read_settings
 from parsegate.cli.commands.parameters import Choice, confirm
 from parsegate.cli.connection import call, connect
 from parsegate.cli.formatting import format_dollars, pluralize
@@ -62,6 +64,11 @@ def redo_jobs(
         raise click.UsageError("--upload-local needs job ids or --since, to say which documents may be uploaded.")
     if upload_local and only_fallbacks:
         raise click.UsageError("--upload-local includes what --only-fallbacks leaves out. Give one of them.")
+    if read_settings().names_local_mode and not upload_local and not dry_run:
+        raise BadSetting(
+            "This command's settings choose local mode, but a redo uploads documents. "
+            "Run it with PARSEGATE_MODE=real, and without an empty API key."
+        )
     with connect(timeout_s=_TIMEOUT_S) as client:
         read_status(client)
         request = {

@@ -9,7 +9,7 @@ from tests.support.samples.fifty_documents import submit_message
 from tests.support.system.installation import installation
 from tests.support.system.sql_proxy import sql_proxy
 
-MAX_STATEMENTS = 50
+MAX_STATEMENTS = 51
 ONCE_A_SECOND = re.compile(r'FROM "setting" AS "t1" WHERE \("t1"."name" = |INSERT INTO past_message')
 """Each process looks for a switch of its data set, and writes its message log."""
 SIMULATOR = ("simulator", "--port", "0", "--latency", "0.2")

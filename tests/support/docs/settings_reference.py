@@ -14,16 +14,27 @@ BEFORE: Final = """\
 # Settings
 
 Parsegate reads settings from the environment and from a `.env` file in the working directory. For the same name, the
-environment wins. Of a setting's two names, the first wins wherever it is set: `PARSEGATE_MODE` in `.env` overrides
-`SERVICE_MODE` in the environment.
+environment wins. Of a setting's two names, the first wins. An empty value counts as unset. To read a value from a file,
+add `_FILE` to the setting's name.
 
-An empty value counts as unset. To read a value from a file, add `_FILE` to the setting's name.
+The environment can always turn off the uploads that `.env` turns on, with an empty API key or with local mode under
+either name. A command then chooses local mode. A server refuses to start, unless `PARSEGATE_MODE=local` is set.
 
-`parsegate doctor` prints the effective settings, with secrets masked, and reports misspelled names. An invalid setting
-or an unreadable `.env` stops every command with an error.
+An invalid setting or an unreadable `.env` stops every command with an error. A command that can upload also stops on a
+name that resembles a safeguard, such as `PARSEGATE_MOD` or `PARSEGATE_DAILY_BUDGET`. `parsegate doctor` prints the
+effective settings, with secrets masked, and reports every unknown name.
 
 """
 AFTER: Final = """
+## One key, one ledger
+
+Each data directory has its own budgets, paid pages and `local-only` tags. So a directory that Parsegate made by default
+stops before it first uses an API key that another one has used. Set `PARSEGATE_DATA_DIR` to that other directory to
+share its ledger, or to this one for a ledger of its own. Trials, local runs and `PARSEGATE_DATABASE_URL` are exempt.
+
+The directories are listed, without any key, in `~/.local/state/parsegate/data-directories`, or under `XDG_STATE_HOME`.
+Each gets a `.gitignore`, because it holds secrets and documents.
+
 ## The home directory
 
 A leading `~`, `$HOME` or `${HOME}` means the home directory in these settings and in a SQLite URL, quoted or not:

@@ -180,7 +180,7 @@ def test_token_create_says_what_a_users_token_can_read_unless_it_is_private(tmp_
     assert runner.invoke(cli, ["db", "migrate"]).exit_code == 0
     create = ["token", "create", "--scope", "submit", "--name"]
     bound = runner.invoke(cli, [*create, "bound", "--user", "alice"])
-    assert "--private" in bound.stderr
+    assert "alice" in bound.stderr
     assert len(bound.stdout.split()) == 1
     assert runner.invoke(cli, [*create, "own", "--user", "alice", "--private"]).stderr == ""
     assert runner.invoke(cli, [*create, "nobody", "--private"]).exit_code != 0
