@@ -27,6 +27,8 @@ _COUNTER: Final = re.compile(r"\bcounters?\(", re.I)
 _IMPLIED_TAGS: Final = frozenset({"html", "body", "tbody"})
 """A browser adds these to a page that omits them. Python's parser does not."""
 _NEVER_REVEALING: Final = frozenset({("display", "none"), ("visibility", "hidden"), ("font-size", "0")})
+_MATCHER_ERRORS: Final = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
+"""Soup Sieve fails on some elements, such as an `input` without a type under `:out-of-range`."""
 
 
 class _Rule(NamedTuple):
@@ -125,7 +127,7 @@ class Stylesheet:
             return Applies.MAYBE
         try:
             return Applies.YES if matcher.match(tag) else Applies.NO
-        except (ValueError, RecursionError):
+        except _MATCHER_ERRORS:
             return Applies.MAYBE
 
 

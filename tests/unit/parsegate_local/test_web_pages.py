@@ -293,3 +293,8 @@ def test_the_end_tag_of_a_line_break_breaks_the_line(tags):
 def test_only_whole_entities_are_decoded_in_an_address(quote, written, meant):
     markup = f"<a href={quote}https://example.org/?a=1{written}{quote}>List</a>"
     assert parse(markup, "a.html").markdown == f"[List](https://example.org/?a=1{meant})"
+
+
+@pytest.mark.parametrize("state", ["in-range", "out-of-range"])
+def test_a_selector_that_the_library_cannot_test_hides_nothing(state):
+    assert text_of(f"<style>input:{state} + p {{ display: none }}</style><input min=1><p>Six jars") == "Six jars"
