@@ -55,6 +55,8 @@ _IMPLIED_ENDS: Final[dict[str, tuple[frozenset[str], frozenset[str]]]] = {
     **dict.fromkeys(("rb", "rt", "rp"), (frozenset({"rb", "rt", "rp"}), frozenset({"ruby"}))),
 }
 """Maps a start tag to the open elements that it implicitly closes, and to the ancestors that stop the search."""
+_TABLE_PARTS: Final = CELL_TAGS | {"caption", "table", "tbody", "tfoot", "thead", "tr"}
+_TABLE_TAG: Final = re.compile(r"<(/?)table(?=[\s/>])", re.I)
 _LONG_WHITESPACE: Final = re.compile(r"[ \t\r\n]{64,}")
 _INDENTATION: Final = re.compile(r"\A\s*\n\s*|\n[ \t]*\Z")
 """Browsers show none between the parts of ruby."""
@@ -62,6 +64,10 @@ _INDENTATION: Final = re.compile(r"\A\s*\n\s*|\n[ \t]*\Z")
 
 class _Soup(BeautifulSoup):
     """Closes elements whose optional end tags are omitted. Python's parser would nest the next element inside."""
+
+    def __init__(self, markup: str) -> None:
+        self._closes_all_tables = _closes_all_tables(markup)
+        super().__init__(markup, "html.parser")
 
     def handle_starttag(self, name: str, *args: Any, **kwargs: Any) -> Tag | None:
         closes, boundaries = _IMPLIED_ENDS.get(name, (frozenset(), frozenset()))
@@ -78,10 +84,26 @@ class _Soup(BeautifulSoup):
         return super().handle_starttag(name, *args, **kwargs)
 
     def handle_endtag(self, name: str, nsprefix: str | None = None) -> None:
-        """Let the end tag of any heading close an open one."""
+        """Let the end tag of any heading close an open one, and ignore a stray one in a table."""
         if name in _HEADINGS and self.tagStack[-1].name in _HEADINGS:
             name = self.tagStack[-1].name
-        super().handle_endtag(name, nsprefix)
+        if not self._is_stray_in_table(name):
+            super().handle_endtag(name, nsprefix)
+
+    def _is_stray_in_table(self, name: str) -> bool:
+        """Whether an end tag names an element outside the open cell or table. A browser ignores it.
+
+        If a table lacks its own end tag, that would put the rest of the page into one of its cells.
+        """
+        if not self._closes_all_tables or not self.open_tag_counter["table"]:
+            return False
+        boundaries = {"table"} if name in _TABLE_PARTS else {"caption", "table", "td", "th"}
+        for tag in islice(reversed(self.tagStack), MAX_DEPTH):
+            if tag.name == name:
+                return False
+            if tag.name in boundaries:
+                return True
+        return False
 
     def endData(self, *args: Any, **kwargs: Any) -> None:  # noqa: N802 - BeautifulSoup's name
         """Collapse long runs of whitespace, on which markdownify takes quadratic time."""
@@ -97,9 +119,17 @@ class _Soup(BeautifulSoup):
 def parse_html(markup: str, *, is_xml: bool = False) -> BeautifulSoup:
     """Parse a page. Raises `DocumentRefused` if that is impossible."""
     try:
-        return _Soup(normalize_markup(markup, is_xml=is_xml or markup.startswith("<?xml")), "html.parser")
+        return _Soup(normalize_markup(markup, is_xml=is_xml or markup.startswith("<?xml")))
     except ParserRejectedMarkup as error:
         raise DocumentRefused("The HTML is malformed and cannot be parsed.", reason="UNSUPPORTED_FILE_TYPE") from error
+
+
+def _closes_all_tables(markup: str) -> bool:
+    open_tables = 0
+    for tag in _TABLE_TAG.finditer(markup):
+        is_end_tag = bool(tag[1])
+        open_tables = max(0, open_tables - 1) if is_end_tag else open_tables + 1
+    return open_tables == 0
 
 
 def local_name(tag: Tag) -> str:
