@@ -23,10 +23,16 @@ _ADDRESS_AND_DAY: Final = rb"(?:-|[^\s@]++@\S++) ++(?:Mon|Tue|Wed|Thu|Fri|Sat|Su
 """Matches "ann@example.org Mon, 2 March". No sentence starts like this, so the rest of the date may have any form."""
 _NO_SENDER: Final = rb"-? *+\r?"
 """Matches the dash of "From -", or nothing."""
+_ANY_SENDER_AND_TIME: Final = rb".* \w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4}\r?(?=\nFrom: )"
+"""Matches "Ann Lee <ann@example.org>  Mon Mar  2 08:00:00 2026", if the sender's header follows.
+
+A list's archive repeats that header in this line, and may disguise its address, as in "@nn @end|ng |rom ex@mp|e@org".
+"""
 _FIRST_HEADER: Final = rb">From |[!-9;-~]++:"
 """Matches the start of "Subject: Fees" or of ">From ann@example.org"."""
 _USUAL_SEPARATOR: Final = re.compile(
-    rb"From (?:%s|%s|%s)\n(?=%s)" % (_SENDER_AND_TIME, _ADDRESS_AND_DAY, _NO_SENDER, _FIRST_HEADER)
+    rb"From (?:%s|%s|%s|%s)\n(?=%s)"
+    % (_SENDER_AND_TIME, _ADDRESS_AND_DAY, _NO_SENDER, _ANY_SENDER_AND_TIME, _FIRST_HEADER)
 )
 """Matches "From ann@example.org Mon Mar  2 08:00:00 2026", if a header follows."""
 _ESCAPED_SEPARATORS: Final = rb"(?:>From .*+\n)+(?=[!-9;-~]++:)"

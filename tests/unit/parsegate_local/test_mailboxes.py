@@ -26,6 +26,7 @@ def mailbox(body, separator="From a@example.org Mon Mar  2 08:00:00 2026", line_
         "From Ann, 2 March 2026 08:00\nTo: all\nSubject: Keys",
         "From the log at 08:00:\nReceived: by relay\nMessage-ID: 1",
         "From the bounce that I got\nReceived: by relay\nMessage-ID: 1",
+        "From the log of Mon Mar  2 08:00:00 2026\nError: no key",
         "From the bounce at 9:15\nReceived: by relay\nMessage-ID: 1",
         "From the 14:05 request\nContent-Type: application/json\n\nPlease fix it.",
         "-----Original Message-----\nFrom Ann\nSent: Monday",
@@ -166,3 +167,15 @@ def test_the_result_does_not_depend_on_where_blocks_end(monkeypatch, encoding, l
     for size in range(250, 350):
         monkeypatch.setattr("parsegate_local.text.mail_source.BLOCK_BYTES", size)
         assert read(source.replace("\n", line_end).encode(encoding)) == expected
+
+
+@pytest.mark.parametrize("line_end", ["\n", "\r\n"])
+def test_a_list_archive_is_divided_whatever_its_senders_look_like(line_end):
+    senders = ["ann at example.org", "b|rg|t @end|ng |rom ex@mp|e@org", "Carl Roe <carl@example.org>", "dee en example"]
+    archive = "".join(
+        f"From {sender}  Mon Mar  2 08:00:00 2026\nFrom: {sender}\nSubject: Oar {number}\n\nFound.\n\n"
+        for number, sender in enumerate(senders)
+    )
+    page = one_page(archive.replace("\n", line_end), "a.mbox")
+    assert page.markdown.count("**Subject:** Oar") == len(senders)
+    assert "08:00:00" not in page.text
