@@ -34,6 +34,8 @@ MAX_ICON_BYTES: Final = 4 * 1024
 _HEADERS: Final = ("From", "To", "Cc", "Bcc", "Date", "Subject")
 _DELIVERY_HEADERS: Final = ("To", "Cc", "Bcc", "Received", "Return-Path", "Delivered-To")
 """A saved page has none of these. It may have a Message-ID, as Confluence's exports do."""
+_XHTML: Final = "application/xhtml+xml"
+_PAGE_TYPES: Final = frozenset({"text/html", _XHTML})
 _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime"})
 _ENCODED_WORDS: Final = re.compile(r"=\?[^?\s]+\?[bq]\?[^?]*\?=(?:\s*=\?[^?\s]+\?[bq]\?[^?]*\?=)*", re.I)
 _FLOWED_LINE: Final = re.compile(r"^(?!>|-- $)(?P<text>.*) \n(?=[^>\n])", re.M)
@@ -147,11 +149,15 @@ def _headers(message: Message) -> ParsedPage:
     return _fields([(name, _decode_header(value)) for name in _HEADERS for key, value in headers if key == name])
 
 
+def _is_page(part: Message) -> bool:
+    return part.get_content_type() in _PAGE_TYPES
+
+
 def _is_web_page(message: Message) -> bool:
     """Whether it is MHTML. Its headers describe the program that saved it, and each frame is a part."""
     if any(name in message for name in _DELIVERY_HEADERS):
         return False
-    pages = [part for part in message.walk() if part.get_content_type() == "text/html"]
+    pages = [part for part in message.walk() if _is_page(part)]
     if not pages:
         return False
     has_sender = "@" in str(message.get("From", ""))
@@ -162,7 +168,7 @@ def _is_web_page(message: Message) -> bool:
 
 def _saved_pages(archive: Message) -> Iterator[ParsedPage]:
     """Yield the page and its frames. Each gets only the style sheets that it links to."""
-    parts = [part for part in archive.walk() if part.get_content_type() in {"text/html", "text/css"}]
+    parts = [part for part in archive.walk() if _is_page(part) or part.get_content_type() == "text/css"]
     by_address = {_address(part): part for part in parts if "Content-Location" in part}
     by_address |= {"cid:" + str(part["Content-ID"]).strip("<> "): part for part in parts if "Content-ID" in part}
 
@@ -170,9 +176,10 @@ def _saved_pages(archive: Message) -> Iterator[ParsedPage]:
     def read(address: str) -> str | None:
         return _text(by_address[address]) if address in by_address else None
 
-    pages = [part for part in parts if part.get_content_type() == "text/html"]
+    pages = [part for part in parts if _is_page(part)]
     for page in pages:
-        yield html_page(_text(page), LinkedFiles(_address(page), read), is_frame=page is not pages[0])
+        files = LinkedFiles(_address(page), read)
+        yield html_page(_text(page), files, is_frame=page is not pages[0], is_xml=page.get_content_type() == _XHTML)
     if any(map(_is_unread_picture, archive.walk())):
         note_caveat(
             Caveat.UNREAD_PICTURE,
@@ -182,7 +189,7 @@ def _saved_pages(archive: Message) -> Iterator[ParsedPage]:
 
 def _is_unread_picture(part: Message) -> bool:
     """Whether a part is a picture, and no icon. Its type does not say: Confluence's is `application/octet-stream`."""
-    if part.is_multipart() or part.get_content_type() == "text/html":  # A page may begin with an inline SVG.
+    if part.is_multipart() or _is_page(part):  # A page may begin with an inline SVG.
         return False
     content = salvage_payload(part)
     return len(content) > MAX_ICON_BYTES and is_picture(content)
@@ -210,7 +217,7 @@ def _parts(part: Message, attachments: list[str]) -> Iterator[ParsedPage]:
         if not children:
             raise DocumentRefused("The e-mail is damaged: its parts cannot be found.", reason="UNSUPPORTED_FILE_TYPE")
         yield from (section for child in children for section in _parts(child, attachments))
-    elif kind in {"text/plain", "text/html"} and part.get_content_disposition() != "attachment":
+    elif (kind == "text/plain" or _is_page(part)) and part.get_content_disposition() != "attachment":
         yield _body(part)
     else:
         attachments.append(_filename(part) or kind)
@@ -235,8 +242,8 @@ def _best_alternative(children: list[Message], attachments: list[str]) -> list[P
 
 def _body(part: Message) -> ParsedPage:
     text = _text(part)
-    if part.get_content_type() == "text/html":
-        return html_page(text, is_mail=True)
+    if _is_page(part):
+        return html_page(text, is_mail=True, is_xml=part.get_content_type() == _XHTML)
     text = clean(text)
     if str(part.get_param("format")).lower() == "flowed":  # RFC 3676: a line that ends in a space continues
         space = "" if str(part.get_param("delsp")).lower() == "yes" else " "
@@ -246,7 +253,7 @@ def _body(part: Message) -> ParsedPage:
 
 def _text(part: Message) -> str:
     raw = decode_payload(part)
-    declared = declared_encoding(raw) if part.get_content_type() == "text/html" else None
+    declared = declared_encoding(raw) if _is_page(part) else None
     return decode_text(raw, part.get_content_charset(), declared)
 
 

@@ -40,7 +40,12 @@ _UNSAFE_URL: Final = re.compile(r"\s*(?:javascript|vbscript|data):", re.I)
 
 
 def html_page(
-    markup: str, files: LinkedFiles | None = None, *, is_frame: bool = False, is_mail: bool = False
+    markup: str,
+    files: LinkedFiles | None = None,
+    *,
+    is_frame: bool = False,
+    is_mail: bool = False,
+    is_xml: bool = False,
 ) -> ParsedPage:
     """Return what a browser shows of a page, without running its scripts.
 
@@ -48,6 +53,7 @@ def html_page(
         files: those that were saved with the page.
         is_frame: it is shown within another page.
         is_mail: it is the body of an e-mail.
+        is_xml: it is XHTML, even if it does not declare that.
 
     Raises:
         DocumentRefused: UNSUPPORTED_FILE_TYPE or DOCUMENT_TOO_LARGE.
@@ -63,7 +69,7 @@ def html_page(
             "Hidden text is included, form fields and frames are missing, and raised or struck-out text is not marked.",
         )
         return unstructured_page(strip_tags(without_formulas(markup)))
-    soup = parse_html(markup)
+    soup = parse_html(markup, is_xml=is_xml)
     listed_sheets = [] if files is None else find_listed_sheets(markup)
     files = files or LinkedFiles()
     if bases := soup.find_all("base"):

@@ -167,3 +167,16 @@ def test_routing_keeps_a_page_with_tasks_and_highlighted_text():
     classified = classify_file(io.BytesIO(markup.encode()), "a.html")
     assert classified.file_reason == PageReason.PLAIN_TEXT
     assert [page.text for page in classified.pages] == ["Carrier\nNorthline\n\n☒ Order"]
+
+
+@pytest.mark.parametrize("declaration", ["", '<?xml version="1.0"?>'])
+@pytest.mark.parametrize("address", ["Content-Location: https://example.org/bees", "Content-ID: <bees>"])
+def test_a_saved_xhtml_page_is_read(declaration, address):
+    content = (
+        'Subject: Saved\nMIME-Version: 1.0\nContent-Type: multipart/related; boundary="b"\n\n'
+        f"--b\nContent-Type: application/xhtml+xml\n{address}\n\n{declaration}"
+        "<html><head><title/></head><body><h1>Bees</h1><p><![CDATA[Feed them in autumn.]]></p></body></html>\n--b--\n"
+    )
+    parsed = parse(content, "a.mhtml")
+    assert parsed.pages[0].markdown.endswith("# Bees\n\nFeed them in autumn.")
+    assert not parsed.warnings
