@@ -14,13 +14,13 @@ from typing import BinaryIO, Final
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.file_types.file_kind import MAX_TEXT_BYTES, file_size
+from parsegate_local.file_types.file_kind import MAX_TEXT_BYTES, file_size, file_suffix
 from parsegate_local.file_types.pictures import is_picture
 from parsegate_local.file_types.size_limit import LARGE_MAILBOX_ADVICE
 from parsegate_local.file_types.text_kind import is_mailbox
 from parsegate_local.text.encoding import declared_encoding, decode_text
 from parsegate_local.text.mail_source import read_blocks
-from parsegate_local.text.mailbox import has_message, header_block, split_messages
+from parsegate_local.text.mailbox import has_message, header_block, is_deleted, split_messages
 from parsegate_local.text.mime import attached_message, decode_payload, message_from_bytes, salvage_payload, subparts
 from parsegate_local.web.linked_files import LinkedFiles, resolve
 from parsegate_local.web.reader import html_page
@@ -48,7 +48,7 @@ def read_mail(content: BinaryIO, filename: str) -> list[ParsedPage]:
 
     Raises:
         DocumentRefused: UNSUPPORTED_FILE_TYPE (encrypted or damaged) or DOCUMENT_TOO_LARGE, if no message can be read.
-            DOCUMENT_TOO_LARGE also if a mailbox has too much text.
+            DOCUMENT_TOO_LARGE also if a mailbox has too much text, and NO_DATA_FOUND_IN_FILE if all of it is deleted.
     """
     size = file_size(content)
     is_large = size > MAX_TEXT_BYTES
@@ -59,9 +59,26 @@ def read_mail(content: BinaryIO, filename: str) -> list[ParsedPage]:
             reason="DOCUMENT_TOO_LARGE",
         )
     sources = split_messages(read_blocks(content), MAX_TEXT_BYTES)
+    is_saved_message = file_suffix(filename) == ".eml"  # it keeps the flags that it had in its folder
+    if is_mailbox(content, filename) and not is_saved_message:
+        sources = _without_deleted(sources)
     sections = _collect(_read_messages(sources), MAX_MARKDOWN_CHARACTERS if is_large else math.inf)
     markdown = "\n\n".join(section.markdown for section in sections if section.markdown)
     return [ParsedPage(1, markdown, "\n\n".join(section.text for section in sections if section.text))]
+
+
+def _without_deleted(sources: Iterable[bytearray]) -> Iterator[bytearray]:
+    """Yield the messages that a mail program shows. Raises `DocumentRefused` if there are none."""
+    is_empty = True
+    for source in sources:
+        if not is_deleted(source):
+            is_empty = False
+            yield source
+    if is_empty:
+        raise DocumentRefused(
+            "The mailbox has only messages that Thunderbird deleted or moved to another folder.",
+            reason="NO_DATA_FOUND_IN_FILE",
+        )
 
 
 def _collect(sections: Iterable[ParsedPage], max_characters: float) -> list[ParsedPage]:

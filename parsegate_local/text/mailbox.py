@@ -59,6 +59,9 @@ _WORD: Final = re.compile(rb"[A-Za-z][\w.-]*")
 """Matches "From", "ann" and "example.org" in "From ann@example.org"."""
 _NUMBER: Final = re.compile(rb"\d+")
 """Matches "2026" in "From Ann 2026"."""
+_THUNDERBIRD_STATUS: Final = re.compile(rb"^X-Mozilla-Status: *([0-9a-f]{4})\s*$", re.I | re.M)
+"""Matches "X-Mozilla-Status: 0009", which has a message's flags."""
+_EXPUNGED: Final = 0x0008
 _TAIL_BYTES: Final = 4096
 """Enough of a message's end for the delimiter after its last part, and for the blank lines after that."""
 
@@ -124,6 +127,12 @@ def header_block(source: bytearray) -> bytes:
     """Return the headers with which a message starts."""
     headers = _HEADER_BLOCK.match(source)
     return headers[0] if headers else b""
+
+
+def is_deleted(source: bytearray) -> bool:
+    """Whether Thunderbird deleted or moved a message. It stays in the file until the folder is compacted."""
+    status = _THUNDERBIRD_STATUS.search(header_block(source))
+    return status is not None and bool(int(status[1], 16) & _EXPUNGED)
 
 
 def has_message(text: str) -> bool:

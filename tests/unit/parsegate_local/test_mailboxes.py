@@ -179,3 +179,24 @@ def test_a_list_archive_is_divided_whatever_its_senders_look_like(line_end):
     page = one_page(archive.replace("\n", line_end), "a.mbox")
     assert page.markdown.count("**Subject:** Oar") == len(senders)
     assert "08:00:00" not in page.text
+
+
+def thunderbird_message(status, body):
+    return (
+        f"From - Mon Mar  2 08:00:00 2026\nX-Mozilla-Status: {status}\nMessage-ID: <1@a>\nSubject: Oars\n\n{body}\n\n"
+    )
+
+
+@pytest.mark.parametrize("line_end", ["\n", "\r\n"])
+@pytest.mark.parametrize("name", ["a.mbox", "Inbox"])
+def test_messages_that_thunderbird_deleted_are_left_out(name, line_end):
+    messages = {"0009": "Gone", "0001": "Read", "001b": "Gone too", "8010": "X-Mozilla-Status: 0008"}
+    content = "".join(thunderbird_message(*message) for message in messages.items())
+    text = one_page(content.replace("\n", line_end), name).text
+    assert text == "Subject: Oars\n\nRead\n\nSubject: Oars\n\nX-Mozilla-Status: 0008"
+
+
+def test_a_deleted_message_is_read_only_if_it_was_saved_on_its_own():
+    message = thunderbird_message("0009", "Gone")
+    assert one_page(message, "a.eml").text.endswith("Gone")
+    assert refused(message, "a.mbox") == "NO_DATA_FOUND_IN_FILE"
