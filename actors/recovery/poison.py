@@ -18,17 +18,21 @@ from models.jobs.snapshot import Snapshot, locked
 from models.money import drifts
 from models.outbox import deliveries
 from models.storage import erasures
+from parsegate_local.pool import ParserInternalError
 
 MAX_FAILURES: Final = 5
 FIRST_WAIT_S: Final = 60.0
 MAX_BACKOFF_S: Final = 3600.0
+MAX_PARSER_FAILURES: Final = 2
+FIRST_PARSER_WAIT_S: Final = 1.0
+"""The local parser reads nothing but its document, so waiting seldom changes its outcome."""
 
 
 def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseException) -> None:
     """Count an unexpected exception against the job, delivery or erasure that a message's `kwargs` name.
 
-    The message itself is dead-lettered. A job fails on its fifth exception, unless it may have been billed: then it is
-    retried with backoff until its attempt is closed.
+    The message itself is dead-lettered. A job fails on its fifth exception, or on its second if the local parser raised
+    that. One that may have been billed is instead retried with backoff until its attempt is closed.
     """
     if isinstance(error, JobCrash):
         kwargs = {"job_id": error.job_id}
@@ -42,7 +46,7 @@ def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseExcepti
             with locked(job_id) as snapshot:
                 # Only the type: the text may contain paths and values, and tenants can read the history.
                 if crashed := apply(context, snapshot, events.Crashed(kind=type(error).__name__)):
-                    _retry_or_fail(context, crashed.snapshot, type(error).__name__)
+                    _retry_or_fail(context, crashed.snapshot, error)
                 else:
                     _postpone_settlement(context, snapshot)
         except NotFound:
@@ -51,13 +55,17 @@ def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseExcepti
         _erasure_failed(context, UUID(str(kwargs["document_id"])), description)
 
 
-def _retry_or_fail(context: Context, snapshot: Snapshot, kind: str) -> None:
+def _retry_or_fail(context: Context, snapshot: Snapshot, error: BaseException) -> None:
     job = snapshot.job
+    kind = type(error).__name__
     # Crashes count over the job's whole life. Otherwise a bug that returns after every step would never end it.
     times = records.count_crashes(job.job_id)
     may_be_billed = snapshot.attempt is not None and snapshot.attempt.state != AttemptState.OPEN
-    if may_be_billed or times < MAX_FAILURES:
-        due_at = context.retry_at(times - 1, first_s=FIRST_WAIT_S, max_s=MAX_BACKOFF_S)
+    max_failures, first_wait_s = MAX_FAILURES, FIRST_WAIT_S
+    if isinstance(error, ParserInternalError) and not may_be_billed:
+        max_failures, first_wait_s = MAX_PARSER_FAILURES, FIRST_PARSER_WAIT_S
+    if may_be_billed or times < max_failures:
+        due_at = context.retry_at(times - 1, first_s=first_wait_s, max_s=MAX_BACKOFF_S)
         records.postpone(job, due_at, message=f"Internal error ({kind}), will retry. Failures: {times}.", counts=False)
         if times >= MAX_FAILURES:
             log.error("possibly billed job keeps failing", job_id=str(job.job_id), failures=times, error=kind)

@@ -29,6 +29,7 @@ from models.outbox import deliveries
 from models.storage import erasures
 from models.tables import Attempt, Delivery, Drift, Erasure, History, Job
 from parsegate.demo.documents import SAMPLES, sample_path
+from parsegate_local.pool import ParserInternalError
 from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.world import World, world_of
@@ -76,6 +77,33 @@ def test_a_job_that_fails_unexpectedly_five_times_fails(world: World, state: Job
     assert [row.event_type for row in Delivery.select().where(Delivery.job == job.job_id)] == ["document.failed"]
     recorded = [row.why for row in records.history(job.job_id) if row.before == row.after]
     assert recorded == ["LookupError"] * MAX_FAILURES, "the text may hold what is nobody's business"
+
+
+@pytest.mark.parametrize(("errors", "state"), [(1, JobState.COMPLETED), (2, JobState.FAILED)])
+def test_an_error_of_the_local_parser_is_repeated_once_within_seconds(
+    world: World, monkeypatch: pytest.MonkeyPatch, errors: int, state: JobState
+) -> None:
+    def fail(*args: object, **options: object) -> None:
+        raise ParserInternalError("TypeError")
+
+    job = world.submit_sample(mode="mock")
+    with monkeypatch.context() as patched:
+        patched.setattr(world.services.parsers, "parse", fail)
+        for _ in range(errors):
+            with pytest.raises(ParserInternalError) as raised:
+                world.run_until(job, rounds=5)
+            record_crash(world.services, {"job_id": str(job.job_id)}, raised.value)
+    job = world.run_until(job, rounds=5)
+    assert job.state == state
+    assert (job.reason == "internal_error") == (state == JobState.FAILED)
+    assert world.stats()["jobs_created"] == 0
+
+
+def test_a_possibly_billed_job_outlasts_errors_of_the_local_parser(world: World) -> None:
+    job = world.run_until(submit_sample(world), JobState.PARSING)
+    for _ in range(3):
+        record_crash(world.services, {"job_id": str(job.job_id)}, ParserInternalError("TypeError"))
+    assert records.get_job(job.job_id).state == JobState.PARSING
 
 
 def test_crash_while_checking_waiting_jobs_is_counted_on_the_affected_job(
