@@ -38,11 +38,39 @@ _CLOCK_CODE: Final = re.compile(r"(?=.*[hs])(?:[hms]|am/pm|[^a-z0-9#?@上午오]
 _MAX_FRACTION_DIGITS: Final = 6
 _OTHER_CALENDAR: Final = re.compile(r"\[\$-(?:F[48]00|x-sys\w+|[0-9A-F]{5,8}|[\w-]+,\w+)\]", re.I)
 """Also the formats that the reader's system supplies."""
+_COLOUR: Final = re.compile(
+    r"\[(?:Black|Blue|Cyan|Green|Magenta|Red|White|Yellow|Colou?r ?\d+|[^\x00-\x7f]+\d*)\]", re.I
+)
+_NO_SIGN: Final = re.compile(r'[_*].|\[[^]]*\]|[\s"\\#0?,.]')
+"""Padding, colours, and the digits with their separators."""
 
 
 def simplify_code(code: str) -> str:
     """Return a code with the same meaning in the grammar that anydoc knows. It shows any date in ISO 8601."""
-    return ";".join(map(_simplify_section, sections(code)))
+    return ";".join(map(_simplify_section, sections(with_minus(code))))
+
+
+def with_minus(code: str) -> str:
+    """Return a code with a minus, if a colour is the only sign of its negative numbers, as in ``0.0;[Red]0.0``.
+
+    The result is never longer. Without a colour, the sign is dropped on purpose, as in a population pyramid.
+    """
+    if not hides_sign(code):
+        return code
+    positive, negative, *others = sections(code)
+    if _COLOUR.findall(positive.lower()) == _COLOUR.findall(negative.lower()):
+        return code
+    return ";".join([_COLOUR.sub("", positive), "-" + _COLOUR.sub("", negative), *others])
+
+
+def hides_sign(code: str) -> bool:
+    """Whether a code prints negative numbers without a sign of their own, such as a minus or brackets."""
+    positive, *others = sections(code)
+    if not others or _CONDITION.search(code):  # with a condition, anydoc writes the minus
+        return False
+    negative = others[0]
+    shows_number = re.search(r"[0#?hms]|general", _unquoted(negative)) is not None
+    return shows_number and set(_NO_SIGN.sub("", negative)) <= set(_NO_SIGN.sub("", positive))
 
 
 def iso_code(section: str) -> str | None:

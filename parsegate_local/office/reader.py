@@ -31,7 +31,7 @@ from parsegate_local.file_types.archives import (
     too_deep_error,
 )
 from parsegate_local.file_types.file_kind import FileKind, file_size
-from parsegate_local.office.binary.dates import repair_xlsb_dates
+from parsegate_local.office.binary.formats import repair_xlsb_formats
 from parsegate_local.office.binary.prepare import prepare_old_format
 from parsegate_local.office.binary.workbook import check_xlsb
 from parsegate_local.office.epub import mark_chapters
@@ -155,7 +155,7 @@ def _read_package(package: Package, format_name: Format, select_pages: PageSelec
             elif format_name == "epub":
                 mark_chapters(package)
             elif format_name == "xlsx":
-                repair_xlsb_dates(package, main)
+                repair_xlsb_formats(package, main)
                 check_xlsb(package, main)
             pages = _read_whole(package.pack(), format_name)
     return list(_select(pages, select_pages).values())

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 import olefile
 
-from parsegate_local.office.binary.dates import repair_xls_dates
+from parsegate_local.office.binary.formats import repair_xls_formats
 from parsegate_local.office.binary.slides import check_old_slides
 from parsegate_local.office.binary.word import check_old_word
 from parsegate_local.office.binary.workbook import check_xls
@@ -49,5 +49,5 @@ def _prepare_xls(ole: olefile.OleFileIO) -> None:
     with suppress(Exception):
         check_xls(stream)
     repaired = bytearray(stream)
-    if repair_xls_dates(repaired):
+    if repair_xls_formats(repaired):
         ole.write_stream(name, bytes(repaired))

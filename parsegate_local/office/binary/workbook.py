@@ -12,7 +12,7 @@ from typing import Final
 
 import xlrd
 
-from parsegate_local.office.binary.dates import xls_records, xlsb_records
+from parsegate_local.office.binary.formats import xls_records, xlsb_records
 from parsegate_local.office.package import Package
 from parsegate_local.office.sheets.text_boxes import text_boxes
 from parsegate_local.office.unread import note_filtered_rows, note_misread_signs, note_text_box

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from typing import Final
 from xml.etree.ElementTree import Element
@@ -19,8 +18,6 @@ _MAX_CODE_LENGTH: Final = 255
 """Excel's limit. The text in a longer code would be repeated for every point."""
 _LOCALIZED_CODES: Final = {"m/d/yyyy": DATE, "m/d/yyyy\\ h:mm": DATE_AND_TIME}
 """How a chart stores the formats that follow the reader's locale."""
-_COLOUR_FOR_SIGN: Final = re.compile(r"(?:\[\w+\])?([^;]+?)(?:_.)?;\[\w+\]\1(?:_.)?(?:;|$)")
-"""Such as ``0.0;[Red]0.0``. Without a colour, the sign is dropped on purpose, as in a population pyramid."""
 
 
 def own_code(owner: Element | None) -> str:
@@ -64,7 +61,7 @@ class PointTexts:
         numbers = {point for points in columns for point in points.values() if isinstance(point, Number)}
         codes = sorted({_checked(number.code) for number in numbers})
         styles = {code: style for style, code in enumerate(codes)}
-        by_id = {str(_FIRST_CUSTOM_ID + style): _code_for_text(code) for code, style in styles.items()}
+        by_id = {str(_FIRST_CUSTOM_ID + style): _LOCALIZED_CODES.get(code, code) for code, style in styles.items()}
         cells = {number: (styles[number.code], number.stored) for number in numbers}
         shown = NumberFormats(list(by_id), by_id, date1904=date1904).apply(set(cells.values()))
         self._texts = {number: shown[cell] for number, cell in cells.items()}
@@ -72,13 +69,6 @@ class PointTexts:
     def of(self, points: Points) -> dict[int, str]:
         """Return the text of each point, by its index."""
         return {index: point if isinstance(point, str) else self._texts[point] for index, point in points.items()}
-
-
-def _code_for_text(code: str) -> str:
-    """Return a format that depends neither on the reader's locale nor on colours."""
-    if _COLOUR_FOR_SIGN.match(code):
-        return first_section(code)
-    return _LOCALIZED_CODES.get(code, code)
 
 
 def _checked(code: str) -> str:

@@ -1,4 +1,4 @@
-"""Applies what anydoc ignores in OpenDocument: symbol fonts, and raised, lowered, struck-out and hidden text."""
+"""Applies what anydoc ignores in OpenDocument: symbol fonts, red numbers, and raised, struck-out and hidden text."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from itertools import accumulate
 from typing import Final
 from xml.etree.ElementTree import Element
 
+from parsegate_local.office.opendocument.signs import add_minus, colour_signed_styles
 from parsegate_local.office.package import attribute, child, descendants, local_name
 from parsegate_local.writing.inline_marks import Marks, Script
 from parsegate_local.writing.symbol_fonts import decode_symbols, is_symbol_font
@@ -21,6 +22,7 @@ _PERCENTAGE: Final = re.compile(r"(-?[0-9]+(?:\.[0-9]+)?)%")
 _MIN_SHIFT_PERCENT: Final = 15
 _FONT: Final = "symbol-font"
 """The property with the name of a symbol font. It is empty for any other font."""
+_NUMBER_STYLE: Final = "data-style-name"
 
 _Properties = dict[str, str]
 
@@ -43,7 +45,9 @@ def apply_styles(root: Element, stylesheets: Sequence[Element]) -> None:
             for inner in element:
                 inner.tail = _shown(inner.tail, font, marks)
         elif name == "table":
-            _inherit_column_fonts(element, styles)
+            _inherit_column_styles(element, styles)
+        elif name == "table-cell" and styles.has_colour_for_sign(properties):
+            add_minus(element)
         stack.extend((inner, properties) for inner in element)
 
 
@@ -53,12 +57,13 @@ def _shown(text: str | None, font: str, marks: Marks) -> str:
     return marks.wrap(decode_symbols(font, text) if font else text)
 
 
-def _inherit_column_fonts(table: Element, styles: _Styles) -> None:
-    """Give each cell without a style that of its column, if a column has a symbol font."""
+def _inherit_column_styles(table: Element, styles: _Styles) -> None:
+    """Give each cell without a style that of its column, if a column has a symbol font or a colour for a sign."""
     groups = (group for group in table if "column" in group.tag)
     columns = [column for group in groups for column in descendants(group, "table-column")]
     names = [attribute(column, "default-cell-style-name") for column in columns]
-    if not any(styles.named("table-cell", name).get(_FONT) for name in names):
+    defaults = [styles.named("table-cell", name) for name in names]
+    if not any(default.get(_FONT) or styles.has_colour_for_sign(default) for default in defaults):
         return
     ends = list(accumulate(map(_column_count, columns)))
     for row in descendants(table, "table-row"):
@@ -83,6 +88,11 @@ class _Styles:
         faces = (face for found in declarations if found is not None for face in found)
         self._font_families = {attribute(face, "name"): attribute(face, "font-family") for face in faces}
         self._resolved: dict[tuple[str, str], _Properties] = {}
+        self._colour_signed = colour_signed_styles(stylesheets)
+
+    def has_colour_for_sign(self, properties: _Properties) -> bool:
+        """Whether a cell with these properties shows that a number is negative only by its colour."""
+        return properties.get(_NUMBER_STYLE) in self._colour_signed
 
     def of(self, element: Element) -> _Properties:
         """Return the text properties of an element's style and of its parent styles."""
@@ -107,6 +117,8 @@ class _Styles:
             own = child(style, "table-properties" if family == "table" else "text-properties")
             if own is not None:
                 properties = self._own_properties(own) | properties
+            if number_style := attribute(style, _NUMBER_STYLE):
+                properties.setdefault(_NUMBER_STYLE, number_style)
             name = attribute(style, "parent-style-name")
         return properties
 

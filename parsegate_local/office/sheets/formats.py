@@ -7,6 +7,7 @@ from typing import Final
 from xml.etree.ElementTree import Element
 
 from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.office.format_codes import hides_sign, with_minus
 from parsegate_local.office.package import child, descendants
 from parsegate_local.office.sheets.visibility import style_entries
 
@@ -22,7 +23,7 @@ class LostFormats:
         self._worded: set[str] = set()
         for index, style in enumerate(style_entries(styles, "cellXfs")):
             code = codes.get(style.get("numFmtId"), "")
-            if _hides_sign(code):
+            if hides_sign(with_minus(code)):
                 self._unsigned.add(str(index))
             if _adds_words(code):
                 self._worded.add(str(index))
@@ -34,7 +35,7 @@ class LostFormats:
         if is_number and style in self._unsigned and value.startswith("-"):
             note_caveat(
                 Caveat.UNSIGNED_NUMBER,
-                "Some negative numbers may read as positive, because their format has a colour or nothing for a sign.",
+                "Some negative numbers may read as positive, because their format has no sign.",
             )
         elif not is_number and style in self._worded:
             note_caveat(Caveat.UNAPPLIED_FORMAT, "Some cells lack the words or signs that their format adds to a text.")
@@ -47,12 +48,6 @@ class LostFormats:
                 "Conditional formatting was not applied. In Excel, it may strike out cells or change their numbers' "
                 "format.",
             )
-
-
-def _hides_sign(code: str) -> bool:
-    """Whether a format's section for negative numbers prints no sign of its own, such as a minus or brackets."""
-    positive, *others = (set(_PADDING.sub("", section)) - set("#0?,.") for section in code.split(";"))
-    return bool(others) and others[0] <= positive and "@" not in code.split(";")[1]
 
 
 def _adds_words(code: str) -> bool:

@@ -350,7 +350,12 @@ def test_a_merged_cell_stays_local_only_if_no_other_value_is_in_its_rows(neighbo
 
 @pytest.mark.parametrize(
     ("code", "reason"),
-    [("0.0;[Red]0.0", "number_format"), ("0.0;[Red]-0.0", "plain_text"), ("0.0_);(0.0)", "plain_text")],
+    [
+        ("0.0;0.0", "number_format"),
+        ("0.0;[Red]0.0", "plain_text"),
+        ("0.0;[Red]-0.0", "plain_text"),
+        ("0.0_);(0.0)", "plain_text"),
+    ],
 )
 def test_a_negative_number_is_never_kept_without_its_sign(code, reason):
     book = workbook([-5])

@@ -289,3 +289,45 @@ RUBY = {
 def test_ruby_keeps_its_words_without_their_reading(name):
     page = one_page(RUBY[name], name)
     assert page.text == page.markdown == "東京に"
+
+
+@pytest.mark.parametrize("make", [xlsx, xls, xlsb])
+@pytest.mark.parametrize(
+    ("code", "value", "text"),
+    [
+        ("#,##0.00;[Red]#,##0.00", -2750.5, "-2,750.50"),
+        ("#,##0.00;[Red]#,##0.00", 2750.5, "2,750.50"),
+        ('"£"#,##0_);[RED]"£"#,##0_);"nil"', -42, "-£42"),
+        ("[Blue]0%;0%", -0.2, "-20%"),
+        ("+0;[Color10]0", -7, "-7"),
+        ("General;[Red]General", -7.5, "-7.5"),
+        ("0;[Red]-0", -7, "-7"),
+        ("0;[Red](0)", -7, "(7)"),
+        ('0" Cr";[Red]0" Dr"', -7, "7 Dr"),
+        ("[>=0]0;[Red]0", -7, "-7"),
+    ],
+)
+def test_a_number_gets_a_minus_if_its_only_sign_is_a_colour(make, code, value, text):
+    assert shown(make, code, value) == (text, ())
+
+
+@pytest.mark.parametrize("in_column", [False, True])
+@pytest.mark.parametrize(
+    ("sign", "value", "stored", "text"),
+    [("", -8, "8.00", "-8.00"), ("", 8, "8.00", "8.00"), ("-", -8, "-8.00", "-8.00"), ("(", -8, "(8.00)", "(8.00)")],
+)
+def test_a_red_number_in_opendocument_gets_a_minus(in_column, sign, value, stored, text):
+    styles = (
+        '<office:automatic-styles xmlns:number="urn:number" xmlns:fo="urn:fo">'
+        '<number:number-style style:name="plus"><number:number/></number:number-style>'
+        '<number:number-style style:name="red"><style:text-properties fo:color="#ff0000"/>'
+        f"<number:text>{sign}</number:text><number:number/>"
+        '<style:map style:condition="value()&gt;=0" style:apply-style-name="plus"/></number:number-style>'
+        '<style:style style:name="c" style:family="table-cell" style:data-style-name="red"/></office:automatic-styles>'
+    )
+    column, cell = ('table:default-cell-style-name="c"', "") if in_column else ("", 'table:style-name="c"')
+    body = (
+        f'<table:table><table:table-column {column}/><table:table-row><table:table-cell {cell} office:value="{value}">'
+        f"<text:p>{stored}</text:p></table:table-cell></table:table-row></table:table>"
+    )
+    assert one_page(opendocument("spreadsheet", body, styles), "a.ods").text == text

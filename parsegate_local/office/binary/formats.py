@@ -1,6 +1,6 @@
-"""Gives the date cells of XLS and XLSB files formats that anydoc knows. The layouts follow [MS-XLS] and [MS-XLSB].
+"""Gives the dates of XLS and XLSB files formats that anydoc knows, and red numbers their minus.
 
-Only the number of a style's format is overwritten, so that no record moves.
+The layouts follow [MS-XLS] and [MS-XLSB]. Records are only overwritten, so that none moves.
 """
 
 from __future__ import annotations
@@ -10,7 +10,15 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
-from parsegate_local.office.format_codes import DATE, DATE_AND_TIME, REGIONAL_DATES, TIME, first_section, iso_code
+from parsegate_local.office.format_codes import (
+    DATE,
+    DATE_AND_TIME,
+    REGIONAL_DATES,
+    TIME,
+    first_section,
+    iso_code,
+    with_minus,
+)
 from parsegate_local.office.number_formats import NumberFormats
 from parsegate_local.office.package import Package
 
@@ -31,8 +39,8 @@ _XLSB_STYLE: Final = 47
 _XLSB_CELL_STYLES: Final = 617
 
 
-def repair_xlsb_dates(package: Package, main: str) -> None:
-    """Give a workbook known date formats, in place."""
+def repair_xlsb_formats(package: Package, main: str) -> None:
+    """Give a workbook known date formats and signs, in place."""
     for name in package.related(main, "styles"):
         part = bytearray(package.parts[name])
         codes: dict[int, str] = {}
@@ -42,6 +50,7 @@ def repair_xlsb_dates(package: Package, main: str) -> None:
                 if kind == _XLSB_FORMAT:
                     format_id, length = struct.unpack_from("<HI", part, start)
                     codes[format_id] = part[start + 6 : start + 6 + 2 * length].decode("utf-16-le")
+                    _repair_sign(part, start + 2, "<I", start + 6, codes[format_id], "utf-16-le")
                 elif kind == _XLSB_CELL_STYLES:
                     styles.clear()
                 elif kind == _XLSB_STYLE:
@@ -50,12 +59,13 @@ def repair_xlsb_dates(package: Package, main: str) -> None:
             package.parts[name] = bytes(part)
 
 
-def repair_xls_dates(stream: bytearray) -> bool:
-    """Give a workbook's stream known date formats, in place. Return whether it changed."""
+def repair_xls_formats(stream: bytearray) -> bool:
+    """Give a workbook's stream known date formats and signs, in place. Return whether it changed."""
     codes: dict[int, str] = {}
     styles: list[int] = []
     used: set[int] = set()
     code_page = 1252
+    has_new_sign = False
     for kind, start, end in xls_records(stream):
         if kind in _XLS_NUMBERS:
             used.add(_read_short(stream, start + 4))
@@ -64,12 +74,31 @@ def repair_xls_dates(stream: bytearray) -> bool:
         elif kind == _XLS_STYLE:
             styles.append(start)
         elif kind == _XLS_FORMAT:
-            codes[_read_short(stream, start)] = _xls_code(stream[start:end], code_page, is_biff8=stream[4:6] == _BIFF8)
+            layout, code_start, encoding = _xls_code_layout(stream, start, code_page)
+            code = stream[code_start:end].decode(encoding, errors="replace")
+            codes[_read_short(stream, start)] = code
+            has_new_sign |= _repair_sign(stream, start + 2, layout, code_start, code, encoding)
         elif kind == _XLS_CODE_PAGE:
             code_page = _read_short(stream, start)
         elif kind == _XLS_PASSWORD:
             return False
-    return _repair_styles(stream, styles, codes, used)
+    has_new_date = _repair_styles(stream, styles, codes, used)
+    return has_new_sign or has_new_date
+
+
+def _repair_sign(data: bytearray, length_start: int, layout: str, start: int, code: str, encoding: str) -> bool:
+    """Overwrite a code that has a colour for its sign, and its length. Return whether it changed.
+
+    Args:
+        layout: that of the length, for `struct`.
+    """
+    signed = with_minus(code)
+    if signed == code:
+        return False
+    encoded = signed.encode(encoding, errors="replace")
+    struct.pack_into(layout, data, length_start, len(encoded) // len("-".encode(encoding)))
+    data[start : start + len(encoded)] = encoded
+    return True
 
 
 def _repair_styles(data: bytearray, styles: list[int], codes: dict[int, str], used: set[int]) -> bool:
@@ -94,11 +123,17 @@ def _repair_styles(data: bytearray, styles: list[int], codes: dict[int, str], us
     return is_changed
 
 
-def _xls_code(record: bytearray, code_page: int, *, is_biff8: bool) -> str:
-    if not is_biff8:
-        return record[3:].decode(f"cp{code_page}", errors="replace")
-    is_wide = record[4] & 1
-    return record[5:].decode("utf-16-le" if is_wide else "latin-1", errors="replace")
+def _xls_code_layout(stream: bytearray, record: int, code_page: int) -> tuple[str, int, str]:
+    """Return the layout of the length in a format's record, where its code starts, and the code's encoding."""
+    if not is_biff8(stream):
+        return "<B", record + 3, f"cp{code_page}"
+    is_wide = stream[record + 4] & 1
+    return "<H", record + 5, "utf-16-le" if is_wide else "latin-1"
+
+
+def is_biff8(stream: bytes | bytearray) -> bool:
+    """Whether a workbook has the format of Excel 97, the first with Unicode."""
+    return stream[4:6] == _BIFF8
 
 
 def xls_records(stream: bytes | bytearray) -> Iterator[tuple[int, int, int]]:
