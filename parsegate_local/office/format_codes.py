@@ -43,6 +43,7 @@ _COLOUR: Final = re.compile(
 )
 _NO_SIGN: Final = re.compile(r'[_*].|\[[^]]*\]|[\s"\\#0?,.]')
 """Padding, colours, and the digits with their separators."""
+_TEXT_TOKEN: Final = re.compile(rf"{_QUOTED}|.", re.S)
 
 
 def simplify_code(code: str) -> str:
@@ -71,6 +72,26 @@ def hides_sign(code: str) -> bool:
     negative = others[0]
     shows_number = re.search(r"[0#?hms]|general", _unquoted(negative)) is not None
     return shows_number and set(_NO_SIGN.sub("", negative)) <= set(_NO_SIGN.sub("", positive))
+
+
+def words_around_text(code: str) -> list[str]:
+    """Return what a code prints around a text, for `str.join`: ``["Row ", ""]`` for ``"Row "@``.
+
+    The list is empty if the code adds nothing but spaces.
+    """
+    pieces = [""]
+    for token in _TEXT_TOKEN.findall(sections(code)[-1]):
+        if token == "@":
+            pieces.append("")
+        else:
+            pieces[-1] += literal(token)
+    has_words = len(pieces) > 1 and bool("".join(pieces).strip())
+    return pieces if has_words else []
+
+
+def literal(token: str) -> str:
+    """Return what a token prints that is no placeholder, such as a quoted word, padding or a colour."""
+    return {'"': token[1:-1], "\\": token[1:], "_": " ", "[": "", "*": ""}.get(token[0], token)
 
 
 def iso_code(section: str) -> str | None:

@@ -20,8 +20,10 @@ from parsegate_local.office.format_codes import (
     fraction_digits,
     is_clock,
     is_plain_date,
+    literal,
     shows_bare_number,
     simplify_code,
+    words_around_text,
 )
 from parsegate_local.office.markdown import table_rows
 from parsegate_local.office.package import Package, child, descendants, relationships_xml
@@ -59,6 +61,8 @@ class NumberFormats:
         self._dates = {style: section for style, section in enumerate(sections) if is_plain_date(section)}
         self._clocks = {style: section for style, section in enumerate(sections) if is_clock(section)}
         self._fractions = {style: digits for style, digits in enumerate(map(fraction_digits, sections)) if digits}
+        words = {code: words_around_text(code) for code in set(custom.values())}
+        self._words = {style: words[name] for style, name in enumerate(self._names) if words.get(name)}
         self._general = {style for style, id_ in enumerate(ids) if id_ == "0" and id_ not in custom}
         self._unchecked = {style for style, name in enumerate(self._names) if not shows_bare_number(name)}
         known = {str(id_): code for id_, code in REGIONAL_DATES.items()}
@@ -99,8 +103,15 @@ class NumberFormats:
             for (style, value), text in zip(batch, self._convert(batch), strict=True):
                 # A format such as ";;;" hides the value, which is still content.
                 shown[style, value] = _as_date(text, self._dates.get(style, "")) or value
+        self._add_words(shown)
         self._add_fractions(shown, [number for number in remaining if number[0] in self._fractions])
         return shown
+
+    def with_words(self, style: int, text: str) -> str:
+        """Return a cell's text with the words that its format adds."""
+        if style not in self._words or not text:
+            return text
+        return text.join(self._words[style]).strip()
 
     def _add_fractions(self, shown: dict[tuple[int, str], str], numbers: list[tuple[int, str]]) -> None:
         """Give dates the fraction of their second. anydoc rounds to whole seconds, so it converts only the day."""
@@ -111,6 +122,13 @@ class NumberFormats:
             days = [(style, str(seconds // _DAY_S)) for (style, _), (seconds, _) in zip(batch, times, strict=True)]
             for number, (seconds, fraction), day in zip(batch, times, self._convert(days), strict=True):
                 shown[number] = f"{day} {_as_clock(seconds / _DAY_S, 'hh:mm:ss', 0)}.{fraction}"
+
+    def _add_words(self, shown: dict[tuple[int, str], str]) -> None:
+        """Give numbers the words of a format that has only a section for text."""
+        text_styles = {style for style in self._words if "@" in first_section(self._names[style])}
+        for style, value in shown if text_styles else ():
+            if style in text_styles:
+                shown[style, value] = self.with_words(style, shown[style, value])
 
     def check_understood(self, styles: set[int]) -> None:
         """Note `Caveat.UNKNOWN_NUMBER_FORMAT` if one of these styles shows a bare number in place of its format."""
@@ -194,7 +212,7 @@ def _literal(token: str, moment: datetime, fraction: str) -> str:
         return token[0] + fraction
     if token.upper() == "AM/PM":
         return "AM" if moment.hour < 12 else "PM"
-    return {'"': token[1:-1], "\\": token[1:], "_": " ", "[": "", "*": ""}.get(token[0], token)
+    return literal(token)
 
 
 def _date_part(unit: str, width: int, moment: datetime) -> str:

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-import re
-from typing import Final
 from xml.etree.ElementTree import Element
 
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.format_codes import hides_sign, with_minus
 from parsegate_local.office.package import child, descendants
 from parsegate_local.office.sheets.visibility import style_entries
-
-_PADDING: Final = re.compile(r'[_*].|\[[^]]*\]|[@\s"\\]')
 
 
 class LostFormats:
@@ -20,25 +16,20 @@ class LostFormats:
     def __init__(self, styles: Element) -> None:
         codes = {entry.get("numFmtId"): entry.get("formatCode", "") for entry in style_entries(styles, "numFmts")}
         self._unsigned: set[str] = set()
-        self._worded: set[str] = set()
         for index, style in enumerate(style_entries(styles, "cellXfs")):
             code = codes.get(style.get("numFmtId"), "")
             if hides_sign(with_minus(code)):
                 self._unsigned.add(str(index))
-            if _adds_words(code):
-                self._worded.add(str(index))
         conditional = enumerate(style_entries(styles, "dxfs"))
         self._conditional = {str(index) for index, style in conditional if _changes_text(style)}
 
-    def check_cell(self, style: str, value: str, *, is_number: bool) -> None:
-        """Note a caveat if a cell loses its sign, or words that its format adds."""
-        if is_number and style in self._unsigned and value.startswith("-"):
+    def check_number(self, style: str, value: str) -> None:
+        """Note a caveat if a number loses its sign."""
+        if style in self._unsigned and value.startswith("-"):
             note_caveat(
                 Caveat.UNSIGNED_NUMBER,
                 "Some negative numbers may read as positive, because their format has no sign.",
             )
-        elif not is_number and style in self._worded:
-            note_caveat(Caveat.UNAPPLIED_FORMAT, "Some cells lack the words or signs that their format adds to a text.")
 
     def check_rule(self, style: str) -> None:
         """Note a caveat if a rule of conditional formatting, given by its style, changes what a cell says."""
@@ -48,11 +39,6 @@ class LostFormats:
                 "Conditional formatting was not applied. In Excel, it may strike out cells or change their numbers' "
                 "format.",
             )
-
-
-def _adds_words(code: str) -> bool:
-    text_section = code.rpartition(";")[2]
-    return "@" in text_section and bool(_PADDING.sub("", text_section))
 
 
 def _changes_text(style: Element) -> bool:

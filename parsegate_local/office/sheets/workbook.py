@@ -112,7 +112,7 @@ def read_rows(
     fonts = _cell_fonts(styles)
     visibility = SheetVisibility(package, main, styles)
     is_stale = _is_set(workbook, "calcPr", "fullCalcOnLoad")
-    reader = _CellReader(fonts, visibility, LostFormats(styles), links or SheetLinks(), is_stale=is_stale)
+    reader = _CellReader(fonts, formats, visibility, LostFormats(styles), links or SheetLinks(), is_stale=is_stale)
     for part in package.related(main, "sharedStrings"):
         reader.read(package.parts[part])
     for part in parts:
@@ -198,6 +198,7 @@ class _CellReader:
     def __init__(
         self,
         fonts: dict[int, _Font],
+        formats: NumberFormats,
         visibility: SheetVisibility,
         lost_formats: LostFormats,
         links: SheetLinks,
@@ -205,6 +206,7 @@ class _CellReader:
         is_stale: bool,
     ) -> None:
         self._fonts = fonts
+        self._formats = formats
         self._visibility = visibility
         self._lost_formats = lost_formats
         self._links = links
@@ -307,10 +309,14 @@ class _CellReader:
         return [(None, text), *self._runs] if self._runs else unescape(text).strip()
 
     def _marked(self, string: str | _Runs) -> str:
-        font = self._fonts.get(int(self._attributes.get("s", 0)), _PLAIN)
-        if isinstance(string, str):
+        style = int(self._attributes.get("s", 0))
+        font = self._fonts.get(style, _PLAIN)
+        if self._attributes.get("t") == "e" and isinstance(string, str):  # no format applies to an error
             return font.apply(string)
-        return "".join((own or font).apply(unescape(text)) for own, text in string).strip()
+        if isinstance(string, str):
+            return font.apply(self._formats.with_words(style, string))
+        marked = "".join((own or font).apply(unescape(text)) for own, text in string).strip()
+        return self._formats.with_words(style, marked)
 
     def _cell(self) -> Cell:
         value, kind = "".join(self._value), self._attributes.get("t", "n")
@@ -333,7 +339,8 @@ class _CellReader:
     def _note_losses(self, cell: Cell) -> None:
         """Note what Excel shows for the current cell beyond its value."""
         value = cell if isinstance(cell, str) else cell[1]
-        self._lost_formats.check_cell(self._attributes.get("s", "0"), value, is_number=isinstance(cell, tuple))
+        if isinstance(cell, tuple):
+            self._lost_formats.check_number(self._attributes.get("s", "0"), value)
         if "vm" in self._attributes and "#VALUE!" in value:  # newer errors, such as #SPILL!, have metadata too
             note_rich_value()
         is_formula_shown = value.startswith("=")

@@ -93,6 +93,8 @@ class _SheetReader:
                 with suppress(ValueError):
                     if math.isfinite(float(text)):
                         return (self._indexes.get(style, len(self._indexes)), text), font
+            case "String":
+                text = self._formats.with_words(self._indexes.get(style, len(self._indexes)), text)
             case "Boolean":
                 text = "TRUE" if text == "1" else "FALSE"
             case "DateTime":
@@ -118,7 +120,7 @@ def _number_formats(styles: list[Element]) -> NumberFormats:
     for number, style in enumerate(styles, _FIRST_CUSTOM_FORMAT):
         name = _value(child(style, "NumberFormat"), "Format")
         code = _NAMED_FORMATS.get(name, name)
-        is_code = "0" in code or "#" in code or iso_code(first_section(code)) is not None
+        is_code = any(placeholder in code for placeholder in "0#@") or iso_code(first_section(code)) is not None
         custom[str(number)] = code
         ids.append(str(number) if is_code else "0")
     return NumberFormats([*ids, "0"], custom)

@@ -326,7 +326,7 @@ SHEET_FEATURES = {
     "title row": (lambda sheet: sheet.merge_cells("A1:B1"), "plain_text"),
     "merged rows": (lambda sheet: sheet.merge_cells("A1:A2"), "table"),
     "symbol font": (lambda sheet: setattr(sheet["A2"], "font", Font(name="Wingdings")), "garbled"),
-    "words around a text": (lambda sheet: setattr(sheet["A2"], "number_format", '"Green "@'), "number_format"),
+    "words around a text": (lambda sheet: setattr(sheet["A2"], "number_format", '"Green "@'), "plain_text"),
 }
 
 

@@ -99,7 +99,7 @@ def test_a_picture_in_a_cell_gets_a_warning_unlike_a_real_error():
         (5, "0.00;0.00", []),
         (-5, "0.00;[Red]0.00", []),
         (-5, "0.00;[Red](0.00)", []),
-        ("B", '"Room "@', ["UNAPPLIED_FORMAT"]),
+        ("B", '"Room "@', []),
         ("B", "0;-0;0;_(@_)", []),
     ],
 )

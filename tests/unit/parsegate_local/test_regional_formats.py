@@ -331,3 +331,35 @@ def test_a_red_number_in_opendocument_gets_a_minus(in_column, sign, value, store
         f"<text:p>{stored}</text:p></table:table-cell></table:table-row></table:table>"
     )
     assert one_page(opendocument("spreadsheet", body, styles), "a.ods").text == text
+
+
+def xml(number_format, text):
+    return (
+        '<?xml version="1.0"?><Workbook xmlns="urn:schemas-microsoft-com:office:spreadsheet">'
+        f"<Styles><Style ID='a'><NumberFormat Format='{number_format}'/></Style></Styles><Worksheet><Table><Row>"
+        f'<Cell StyleID="a"><Data Type="String">{text}</Data></Cell></Row></Table></Worksheet></Workbook>'
+    )
+
+
+@pytest.mark.parametrize("make", [xlsx, xml])
+@pytest.mark.parametrize(
+    ("code", "text"),
+    [
+        ('"not "@', "not paid"),
+        ('0;-0;0;[Blue]\\(@" in full; @)"', "(paid in full; @)"),
+        ('@", really "@', "paid, really paid"),
+        ("_(* 0_);_(* (0);_(* 0_);_(@_)", "paid"),
+        ("@*.", "paid"),
+        ('0" kg"', "paid"),
+        ('0"@"', "paid"),
+    ],
+)
+def test_a_text_has_the_words_that_its_format_adds(make, code, text):
+    assert shown(make, code, "paid") == (text, ())
+
+
+@pytest.mark.parametrize(
+    ("code", "value", "text"), [('"Bay "@', 4, "Bay 4"), ('0.0;"Bay "@', 4, "4.0"), ('"Bay "@', "#N/A", "#N/A")]
+)
+def test_only_a_number_without_a_section_of_its_own_gets_the_words_of_a_text(code, value, text):
+    assert shown(xlsx, code, value) == (text, ())
