@@ -37,15 +37,13 @@ from parsegate_local.office.binary.workbook import check_xlsb
 from parsegate_local.office.epub import mark_chapters
 from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.markdown import render_page
-from parsegate_local.office.numerals import use_stored_rtf_numbers
 from parsegate_local.office.opendocument.document import mark_sheets, read_odp, read_odt
 from parsegate_local.office.package import MAX_DEPTH, Package, descendants, relationships_xml
-from parsegate_local.office.rtf.document import mark_rtf
+from parsegate_local.office.rtf.reader import read_rtf
 from parsegate_local.office.sheets.workbook import read_sheets, sheet_page, sheets_in, visible_sheets
 from parsegate_local.office.slides.presentation import read_slides, visible_slides
 from parsegate_local.office.unread import note_private_characters
 from parsegate_local.office.word.document import read_word
-from parsegate_local.office.word.ruby import restore_rtf_ruby
 
 _UNSUPPORTED: Final = "UNSUPPORTED_FILE_TYPE"
 _READ_ERRORS: Final = (ConvertError, ExpatError, LookupError, StopIteration, ValueError, *ARCHIVE_ERRORS)
@@ -86,10 +84,10 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
         if format_name is None:
             raise _unknown_container_error(data)
         if format_name == "rtf":
-            data = mark_rtf(use_stored_rtf_numbers(restore_rtf_ruby(data)))
+            pages = [read_rtf(data)]
         else:
-            data = prepare_old_format(data, format_name)
-        return list(_select(_read_whole(data, format_name), select_pages).values())
+            pages = _read_whole(prepare_old_format(data, format_name), format_name)
+        return list(_select(pages, select_pages).values())
 
 
 @contextmanager

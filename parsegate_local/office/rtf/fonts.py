@@ -24,7 +24,7 @@ def used_symbol_fonts(data: bytes) -> dict[int, str]:
     start = data.find(b"\\fonttbl")
     if start < 0:
         return {}
-    entries = _FONT_NUMBER.split(data[start : _group_end(data, start)])
+    entries = _FONT_NUMBER.split(data[start : group_end(data, start)])
     fonts = {}
     for number, entry in zip(entries[1::2], entries[2::2], strict=True):
         name = _NOT_IN_NAME.sub(b"", entry).partition(b";")[0].strip().decode("latin-1")
@@ -75,11 +75,11 @@ def _without_definitions(data: bytes) -> Iterator[bytes]:
     position = 0
     while group := _DEFINITION.search(data, position):
         yield data[position : group.start()]
-        position = _group_end(data, group.end())
+        position = group_end(data, group.end())
     yield data[position:]
 
 
-def _group_end(data: bytes, position: int) -> int:
+def group_end(data: bytes, position: int) -> int:
     """Return the end of the group that a position is in."""
     depth = 1
     for brace in _BRACE.finditer(data, position):

@@ -110,7 +110,7 @@ def test_docx_with_unread_content_is_warned_of_and_not_kept(content, caveat):
         (r'{\field{\*\fldinst SYMBOL 163 \\f "Symbol"}{\fldrslt\f1}}x', "≤x", []),
         (r'{\field{\*\fldinst SYMBOL 163 \\f "Symbol"}{\fldrslt\f1\'a3}}', "≤", []),
         (r'{\v{\field{\*\fldinst SYMBOL 163 \\f "Symbol"}}}', "", []),
-        (r"{\header\f2 Q}\par{\listtext\f2 Q\tab}item", "\nitem", []),
+        (r"{\info\f2 Q}\par{\listtext\f2 Q\tab}item", "\nitem", []),
         (r"{\f2 Q}", "Q", [Caveat.SYMBOL_FONT]),
         (r"{\field{\*\fldinst EQ \\f(1,2)}{\fldrslt}}", "", [Caveat.UNREAD_EQUATION]),
         (r"{\object{\*\objclass Equation.3}}", "", [Caveat.UNREAD_EQUATION]),
