@@ -59,13 +59,13 @@ def repair_xlsb_formats(package: Package, main: str) -> None:
             package.parts[name] = bytes(part)
 
 
-def repair_xls_formats(stream: bytearray) -> bool:
-    """Give a workbook's stream known date formats and signs, in place. Return whether it changed."""
+def repair_xls_formats(stored: bytes) -> bytes:
+    """Return a workbook's stream with known date formats and signs."""
+    stream = bytearray(stored)
     codes: dict[int, str] = {}
     styles: list[int] = []
     used: set[int] = set()
     code_page = 1252
-    has_new_sign = False
     for kind, start, end in xls_records(stream):
         if kind in _XLS_NUMBERS:
             used.add(_read_short(stream, start + 4))
@@ -77,50 +77,46 @@ def repair_xls_formats(stream: bytearray) -> bool:
             layout, code_start, encoding = _xls_code_layout(stream, start, code_page)
             code = stream[code_start:end].decode(encoding, errors="replace")
             codes[_read_short(stream, start)] = code
-            has_new_sign |= _repair_sign(stream, start + 2, layout, code_start, code, encoding)
+            _repair_sign(stream, start + 2, layout, code_start, code, encoding)
         elif kind == _XLS_CODE_PAGE:
             code_page = _read_short(stream, start)
         elif kind == _XLS_PASSWORD:
-            return False
-    has_new_date = _repair_styles(stream, styles, codes, used)
-    return has_new_sign or has_new_date
+            return stored
+    _repair_styles(stream, styles, codes, used)
+    return bytes(stream)
 
 
-def _repair_sign(data: bytearray, length_start: int, layout: str, start: int, code: str, encoding: str) -> bool:
-    """Overwrite a code that has a colour for its sign, and its length. Return whether it changed.
+def _repair_sign(data: bytearray, length_start: int, layout: str, start: int, code: str, encoding: str) -> None:
+    """Overwrite a code that has a colour for its sign, and its length.
 
     Args:
         layout: that of the length, for `struct`.
     """
     signed = with_minus(code)
     if signed == code:
-        return False
+        return
     encoded = signed.encode(encoding, errors="replace")
     struct.pack_into(layout, data, length_start, len(encoded) // len("-".encode(encoding)))
     data[start : start + len(encoded)] = encoded
-    return True
 
 
-def _repair_styles(data: bytearray, styles: list[int], codes: dict[int, str], used: set[int]) -> bool:
-    """Overwrite the date formats, and note any other format that is not understood. Return whether any changed.
+def _repair_styles(data: bytearray, styles: list[int], codes: dict[int, str], used: set[int]) -> None:
+    """Overwrite the date formats, and note any other format that is not understood.
 
     Args:
         styles: the position of each cell style's record.
         used: the indexes of the styles that numbers may have.
     """
-    is_changed = False
     others: set[int] = set()
     for index, start in enumerate(styles):
         format_id = _read_short(data, start + _FORMAT_ID_OFFSET)
         code = codes.get(format_id) or REGIONAL_DATES.get(format_id, "")
         if built_in := _BUILT_IN.get(iso_code(first_section(code))):
             struct.pack_into("<H", data, start + _FORMAT_ID_OFFSET, built_in)
-            is_changed = True
         elif index in used:
             others.add(format_id)
     formats = NumberFormats(list(map(str, others)), {str(format_id): code for format_id, code in codes.items()})
     formats.check_understood(set(range(len(others))))
-    return is_changed
 
 
 def _xls_code_layout(stream: bytearray, record: int, code_page: int) -> tuple[str, int, str]:

@@ -4,15 +4,28 @@ from __future__ import annotations
 
 import io
 from contextlib import suppress
+from typing import Final
 
 import olefile
 
+from parsegate_local.office.binary.compound_file import compound_file
 from parsegate_local.office.binary.formats import repair_xls_formats
-from parsegate_local.office.binary.slides import check_old_slides
+from parsegate_local.office.binary.slides import check_old_slides, decode_ppt_symbols
 from parsegate_local.office.binary.word import check_old_word
+from parsegate_local.office.binary.word_symbols import decode_doc_symbols
+from parsegate_local.office.binary.word_text import table_name
 from parsegate_local.office.binary.workbook import check_xls
+from parsegate_local.office.binary.workbook_symbols import decode_xls_symbols
 from parsegate_local.office.unread import note_stored_objects
 from parsegate_local.office.word.ruby import restore_doc_ruby
+
+_DOCUMENT: Final = "WordDocument"
+_SLIDES: Final = "PowerPoint Document"
+_LAST_EDIT: Final = "Current User"
+_READ_STREAMS: Final = (_DOCUMENT, "0Table", "1Table", "Data", _SLIDES, _LAST_EDIT, "Workbook", "Book")
+"""anydoc takes its text from these."""
+
+_Streams = dict[str, bytes]
 
 
 def prepare_old_format(data: bytes, format_name: str) -> bytes:
@@ -20,34 +33,46 @@ def prepare_old_format(data: bytes, format_name: str) -> bytes:
 
     No error here fails the file. Damage raises errors of many kinds in olefile and xlrd, and anydoc may tolerate it.
     """
-    content = io.BytesIO(data)
-    with suppress(Exception), olefile.OleFileIO(content) as ole:
+    with suppress(Exception), olefile.OleFileIO(io.BytesIO(data)) as ole:
+        stored = {name: ole.openstream(name).read() for name in _READ_STREAMS if ole.exists(name)}
+        streams = dict(stored)
         if format_name == "doc":
-            _prepare_doc(ole)
+            _prepare_doc(ole, streams)
         elif format_name == "ppt":
-            check_old_slides(ole.openstream("PowerPoint Document").read())
+            _prepare_ppt(streams)
         elif format_name == "xlsx":
-            _prepare_xls(ole)
-        return content.getvalue()
+            _prepare_xls(ole, streams)
+        # In a new file, anydoc would not notice that a stream was cut short.
+        is_whole = all(len(stream) == ole.get_size(name) for name, stream in stored.items())
+        if is_whole and streams != stored:
+            return compound_file(streams)
     return data
 
 
-def _prepare_doc(ole: olefile.OleFileIO) -> None:
-    stream = ole.openstream("WordDocument").read()
+def _prepare_doc(ole: olefile.OleFileIO, streams: _Streams) -> None:
+    table = table_name(streams[_DOCUMENT])
     with suppress(Exception):
-        check_old_word(ole, stream)
-    repaired = restore_doc_ruby(stream)
-    if repaired != stream:
-        ole.write_stream("WordDocument", repaired)
+        check_old_word(ole, streams[_DOCUMENT], streams[table])
+    streams[_DOCUMENT] = restore_doc_ruby(streams[_DOCUMENT])
+    with suppress(Exception):
+        streams[_DOCUMENT], streams[table] = decode_doc_symbols(streams[_DOCUMENT], streams[table])
 
 
-def _prepare_xls(ole: olefile.OleFileIO) -> None:
-    name = "Workbook" if ole.exists("Workbook") else "Book"
-    stream = ole.openstream(name).read()
+def _prepare_ppt(streams: _Streams) -> None:
+    with suppress(Exception):
+        check_old_slides(streams[_SLIDES])
+    streams[_SLIDES], last_edit = decode_ppt_symbols(streams[_SLIDES], streams.get(_LAST_EDIT, b""))
+    if last_edit:
+        streams[_LAST_EDIT] = last_edit
+
+
+def _prepare_xls(ole: olefile.OleFileIO, streams: _Streams) -> None:
+    name = "Workbook" if "Workbook" in streams else "Book"
     with suppress(Exception):
         note_stored_objects(ole, "MBD")
     with suppress(Exception):
-        check_xls(stream)
-    repaired = bytearray(stream)
-    if repair_xls_formats(repaired):
-        ole.write_stream(name, bytes(repaired))
+        check_xls(streams[name])
+    with suppress(Exception):
+        streams[name] = decode_xls_symbols(streams[name])
+    with suppress(Exception):
+        streams[name] = repair_xls_formats(streams[name])

@@ -1,4 +1,4 @@
-"""Detects what anydoc misses in a PowerPoint 97-2003 file. The layout follows Microsoft's [MS-PPT].
+"""Decodes the symbol fonts of a PowerPoint 97-2003 file, and notes its objects. The layout follows [MS-PPT].
 
 Records are searched for by their headers, because walking through all of them takes longer than reading the file.
 """
@@ -13,16 +13,21 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import Final
 
-from parsegate_local.office.unread import note_binary_object, note_misread_signs, note_object
-from parsegate_local.writing.symbol_fonts import is_misread, is_symbol_font, private_characters
+from parsegate_local.office.binary.slide_records import (
+    HEADER_BYTES,
+    current_records,
+    read_record,
+    record_starts,
+    replace_bodies,
+)
+from parsegate_local.office.unread import note_binary_object, note_object
+from parsegate_local.writing.symbol_fonts import decode_mixed, is_symbol_font
 
-_HEADER: Final = struct.Struct("<2xHI")
-"""A record's type and length."""
+_CONTAINER: Final = 0xF
 _DOCUMENT: Final = 0x03E8
 _SLIDE: Final = 0x03EE
 _NOTES: Final = 0x03F0
 _OBJECT_STORAGE: Final = 0x1011
-_PERSIST_DIRECTORY: Final = 0x1772
 _WIDE_TEXT: Final = 0x0FA0
 _TEXT_STYLES: Final = 0x0FA1
 _NARROW_TEXT: Final = 0x0FA8
@@ -52,21 +57,24 @@ _CHARACTER_FIELDS: Final = {
 
 
 def check_old_slides(stream: bytes) -> None:
-    """Note a caveat for embedded objects, and for text in a symbol font. A bullet is no part of the text."""
-    records = list(_current_records(stream))
+    """Note a caveat for embedded objects."""
+    records = current_records(stream, {_DOCUMENT, _OBJECT_STORAGE}).values()
     document = next((body for kind, body in records if kind == _DOCUMENT), b"")
     _check_objects(document, [body for kind, body in records if kind == _OBJECT_STORAGE])
+
+
+def decode_ppt_symbols(stream: bytes, current_user: bytes) -> tuple[bytes, bytes]:
+    """Return a presentation's two streams with the signs that its texts show. A bullet is no part of the text."""
+    records = current_records(stream, {_DOCUMENT, _SLIDE, _NOTES})
+    document = next((body for kind, body in records.values() if kind == _DOCUMENT), b"")
     names = (name.decode("utf-16-le", errors="replace").partition("\0")[0] for name in _FONT.findall(document))
     fonts = {index: name for index, name in enumerate(names) if is_symbol_font(name)}
     if not fonts:
-        return
-    for kind, body in records:
-        if kind == _OBJECT_STORAGE:
-            continue
-        for text, styles in _styled_texts(body):
-            if font := _misread_font(text, styles, fonts):
-                note_misread_signs(font, "PPTX")
-                return
+        return stream, current_user
+    bodies = {
+        start: _decoded_container(body, fonts) for start, (_, body) in records.items() if _has_symbols(body, fonts)
+    }
+    return replace_bodies(stream, current_user, bodies) if bodies else (stream, current_user)
 
 
 def _check_objects(document: bytes, storages: list[bytes]) -> None:
@@ -79,73 +87,55 @@ def _check_objects(document: bytes, storages: list[bytes]) -> None:
                 note_binary_object(zlib.decompressobj().decompress(storage[4:], _MAX_OBJECT_BYTES))
 
 
-def _current_records(stream: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yield the document, slides, notes and objects. A fast save leaves their earlier versions in the file."""
-    starts: list[int] = []
-    by_id: dict[int, int] = {}
-    position = 0
-    while position + _HEADER.size <= len(stream):
-        kind, length = _HEADER.unpack_from(stream, position)
-        if kind == _PERSIST_DIRECTORY:
-            by_id.update(_directory_entries(_record(stream, position)[1]))
-        elif kind in {_DOCUMENT, _SLIDE, _NOTES, _OBJECT_STORAGE}:
-            starts.append(position)
-        position += _HEADER.size + length
-    current = set(by_id.values() or starts)
-    return (_record(stream, start) for start in starts if start in current)
+def _has_symbols(container: bytes, fonts: Mapping[int, str]) -> bool:
+    return any(_decoded_text(records, 0, fonts) for records in _TEXT_HEADER.split(container)[1:])
 
 
-def _directory_entries(directory: bytes) -> Iterator[tuple[int, int]]:
-    """Yield the id and position of each record that was saved."""
-    position = 0
-    while position < len(directory):
-        (entry,) = struct.unpack_from("<I", directory, position)
-        count, first_id = divmod(entry, 1 << 20)
-        yield from enumerate(struct.unpack_from(f"<{count}I", directory, position + 4), start=first_id)
-        position += 4 + 4 * count
+def _decoded_container(container: bytes, fonts: Mapping[int, str]) -> bytes:
+    result = bytearray()
+    for position in record_starts(container):
+        options = container[position : position + 2]
+        kind, body = read_record(container, position)
+        if options[0] & _CONTAINER == _CONTAINER:
+            body = _decoded_container(body, fonts)
+        elif text := _decoded_text(container, position, fonts):
+            kind, body = _WIDE_TEXT, text
+        result += options + struct.pack("<HI", kind, len(body)) + body
+    return bytes(result)
 
 
-def _record(data: bytes, position: int) -> tuple[int, bytes]:
-    """Return a record's type and body. Past the end, the type is 0."""
-    start = position + _HEADER.size
-    if start > len(data):
-        return 0, b""
-    kind, length = _HEADER.unpack_from(data, position)
-    return kind, data[start : start + length]
+def _decoded_text(records: bytes, position: int, fonts: Mapping[int, str]) -> bytes | None:
+    """Return in UTF-16 what a record shows, if it is a text that its styles change."""
+    kind, text = read_record(records, position)
+    if kind not in {_WIDE_TEXT, _NARROW_TEXT}:
+        return None
+    next_kind, styles = read_record(records, position + HEADER_BYTES + len(text))
+    if next_kind != _TEXT_STYLES or not any(struct.pack("<H", index) in styles for index in fonts):
+        return None
+    if kind == _NARROW_TEXT:
+        text = text.decode("latin-1").encode("utf-16-le")
+    shown = bytearray(text)
+    for start, end, run_fonts in _runs(text, styles):
+        text_font = fonts.get(run_fonts.get(_TEXT_FONT, -1), "")
+        sign_font = fonts.get(run_fonts.get(_SIGN_FONT, -1), text_font)
+        run = text[start:end].decode("utf-16-le", errors="surrogatepass")
+        run = decode_mixed(run, ascii_font=text_font, latin_font=text_font, private_font=sign_font)
+        shown[start:end] = run.encode("utf-16-le", errors="surrogatepass")
+    return None if shown == text else bytes(shown)
 
 
-def _styled_texts(container: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """Yield each text that has styles, in UTF-16, and those styles."""
-    for records in _TEXT_HEADER.split(container)[1:]:
-        kind, text = _record(records, 0)
-        next_kind, styles = _record(records, _HEADER.size + len(text))
-        if next_kind != _TEXT_STYLES:
-            continue
-        if kind == _WIDE_TEXT:
-            yield text, styles
-        elif kind == _NARROW_TEXT:
-            yield text.decode("latin-1").encode("utf-16-le"), styles
-
-
-def _misread_font(text: bytes, styles: bytes, fonts: Mapping[int, str]) -> str:
-    """Return the first of these fonts in which a run shows other signs than its characters, or an empty string."""
-    if not any(struct.pack("<H", index) in styles for index in fonts):
-        return ""
+def _runs(text: bytes, styles: bytes) -> Iterator[tuple[int, int, dict[int, int]]]:
+    """Yield the bytes at which each run of a text starts and ends, and the index of each kind of font that it names."""
     position = _skip_paragraph_formats(styles, len(text) // 2)
     start = 0
     while start < len(text) and position + 8 <= len(styles):
         length, mask = struct.unpack_from("<II", styles, position)
-        position += 8
         size, font_offsets = _character_layout(mask)
-        for kind, offset in font_offsets.items():
-            index = int.from_bytes(styles[position + offset : position + offset + 2], "little")
-            if font := fonts.get(index):
-                run = text[start : start + 2 * length].decode("utf-16-le", errors="replace")
-                if is_misread(font, run if kind == _TEXT_FONT else private_characters(run)):
-                    return font
-        position += size
+        fields = styles[position + 8 : position + 8 + size]
+        indexes = {kind: int.from_bytes(fields[offset : offset + 2], "little") for kind, offset in font_offsets.items()}
+        yield start, start + 2 * length, indexes
+        position += 8 + size
         start += 2 * length
-    return ""
 
 
 def _skip_paragraph_formats(styles: bytes, text_length: int) -> int:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import re
 import struct
 from collections.abc import Iterator
@@ -10,17 +9,13 @@ from contextlib import suppress
 from itertools import pairwise
 from typing import Final
 
-import xlrd
-
 from parsegate_local.office.binary.formats import xls_records, xlsb_records
 from parsegate_local.office.package import Package
 from parsegate_local.office.sheets.text_boxes import text_boxes
-from parsegate_local.office.unread import note_filtered_rows, note_misread_signs, note_text_box
-from parsegate_local.writing.symbol_fonts import is_misread, is_symbol_font
+from parsegate_local.office.unread import note_filtered_rows, note_text_box
 
 _BEGIN: Final = 0x0809
 _END: Final = 0x000A
-_FONT: Final = 0x0031
 _SHEET: Final = 0x0085
 _ROW: Final = 0x0208
 _DRAWING: Final = 0x00EC
@@ -47,23 +42,17 @@ _XLSB_HIDDEN_ROW: Final = 0x10
 
 
 def check_xls(stream: bytes) -> None:
-    """Note a caveat for the filtered rows, text boxes and symbol fonts of the visible sheets."""
+    """Note a caveat for the filtered rows and text boxes of the visible sheets."""
     is_shown: dict[int, bool] = {}
-    has_symbol_font = False
-    for kind, start, end in xls_records(stream):
+    for kind, start, _ in xls_records(stream):
         if kind == _SHEET:
             position, visibility, sheet_type = struct.unpack_from("<IBB", stream, start)
             is_shown[position] = visibility == sheet_type == 0
-        elif kind == _FONT:
-            name = stream[start + 15 : end].translate(None, b"\0\1")  # in one or two bytes for each letter
-            has_symbol_font |= is_symbol_font(name.decode("latin-1"))
         elif kind == _END:
             break
     for start, end in pairwise([*sorted(is_shown), len(stream)]):
         if is_shown[start]:
             _check_sheet(stream[start:end])
-    if has_symbol_font:
-        _check_fonts(stream)
 
 
 def _check_sheet(sheet: bytes) -> None:
@@ -116,29 +105,6 @@ def _own_records(sheet: bytes) -> Iterator[tuple[int, bytes]]:
             depth -= 1
         elif depth == 1:
             yield kind, sheet[start:end]
-
-
-def _check_fonts(stream: bytes) -> None:
-    for font, text in _text_runs(stream):
-        if is_misread(font, text):
-            note_misread_signs(font, "XLSX")
-            return
-
-
-def _text_runs(stream: bytes) -> Iterator[tuple[str, str]]:
-    """Yield each piece of text on the visible sheets, after the name of its font."""
-    book = xlrd.open_workbook(file_contents=stream, formatting_info=True, ragged_rows=True, logfile=io.StringIO())
-    for sheet in book.sheets():
-        if sheet.visibility:
-            continue
-        for row in range(sheet.nrows):
-            for column, value in enumerate(sheet.row_values(row)):
-                if not value or not isinstance(value, str):
-                    continue
-                cell_font = book.xf_list[sheet.cell_xf_index(row, column)].font_index
-                changes = sheet.rich_text_runlist_map.get((row, column), [])
-                for (start, font), (end, _) in pairwise([(0, cell_font), *changes, (len(value), 0)]):
-                    yield book.font_list[font].name, value[start:end]
 
 
 def check_xlsb(package: Package, main: str) -> None:

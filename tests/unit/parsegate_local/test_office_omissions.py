@@ -252,27 +252,29 @@ def test_opendocument_is_read_or_warned_of(kind, body, text, caveats):
     assert read(opendocument(kind, body, ODF_STYLES, Object=equation), "a") == (text, caveats)
 
 
-def doc(text, formatting=b"", boxed=""):
+def doc(text, formatting=b"", boxed="", encoding="utf-16-le"):
     """Word 97 with the fonts Arial and Symbol. The text has the formatting, and follows a plain word."""
     body = f"a {text}\r"
-    stream = bytearray(1024) + (body + boxed).encode("utf-16-le")
+    stream = bytearray(1024) + (body + boxed).encode(encoding)
+    width = len("a".encode(encoding))
+    first, start = 1024 + 2 * width, 1024 if width == 2 else 0x4000_0800
     names = (f"{name}\0".encode("utf-16-le") for name in ("Arial", "Symbol"))
     fonts = struct.pack("<I", 2) + b"".join(struct.pack("B39x", 39 + len(name)) + name for name in names)
     styles = struct.pack("<4H4s", 2, 2, 0, 4, b"\x4f\x4a\1\0")  # the second has Symbol
-    end = 1024 + 2 * len(body)
+    end = 1024 + width * len(body)
     struct.pack_into("<HH", stream, 0, 0xA5EC, 0xC1)
     struct.pack_into("<I20xI", stream, 0x4C, len(body), len(boxed))
     struct.pack_into("<II", stream, 0xFA, 21, 12)  # the list of format pages
     struct.pack_into("<II", stream, 0x112, 33, len(fonts))
     struct.pack_into("<II", stream, 0xA2, 33 + len(fonts), len(styles))
     struct.pack_into("<II", stream, 0x1A2, 0, 21)  # the piece table
-    struct.pack_into("<IIB", stream, 512, 1028, end, 250)
+    struct.pack_into("<IIB", stream, 512, first, end, 250)
     struct.pack_into("11pB", stream, 1012, formatting, 1)
-    table = struct.pack("<BI2IHIH3I", 2, 16, 0, len(body + boxed), 0, 1024, 0, 1028, end, 1)
+    table = struct.pack("<BI2IHIH3I", 2, 16, 0, len(body + boxed), 0, start, 0, first, end, 1)
     return ole({"0Table": table + fonts + styles, "WordDocument": bytes(stream)})
 
 
-def ppt(text, *, font=0, sign_font=0, program="PBrush", stored=b""):
+def ppt(text, *, font=0, sign_font=0, program="PBrush", stored=b"", is_narrow=False):
     """PowerPoint 97 with the fonts Arial and Symbol. The text has a bullet in Symbol."""
 
     def record(kind, data, options=0):
@@ -283,7 +285,8 @@ def ppt(text, *, font=0, sign_font=0, program="PBrush", stored=b""):
     document += record(0x1011, bytes(4) + zlib.compress(stored), 0x10)
     paragraphs = struct.pack("<IHI3H", len(text) + 1, 0, 0x91, 1, 0xAE, 1)
     characters = struct.pack("<II2H", len(text) + 1, 0x81_0000, font, sign_font)
-    atoms = record(0x0F9F, b"\1\0\0\0") + record(0x0FA0, text.encode("utf-16-le"))
+    atoms = record(0x0F9F, b"\1\0\0\0")
+    atoms += record(0x0FA8, text.encode("latin-1")) if is_narrow else record(0x0FA0, text.encode("utf-16-le"))
     return ole({"PowerPoint Document": document + record(0x03EE, atoms + record(0x0FA1, paragraphs + characters), 15)})
 
 
@@ -325,20 +328,29 @@ def xlsb(*, has_filter):
     )
 
 
+SIGNS = {
+    "letter in Symbol.doc": (doc("50 mm", b"\x4f\x4a\1\0"), "a 50 μμ"),
+    "one byte for each letter.doc": (doc("\xa3 5 m \x96", b"\x4f\x4a\1\0", encoding="latin-1"), "a ≤ 5 μ –"),
+    "struck out.doc": (doc("m", b"\x4f\x4a\1\0\x37\x08\1"), "a ~~μ~~"),
+    "character style.doc": (doc("m", b"\x30\x4a\1\0"), "a μ"),
+    "inserted symbol.doc": (doc("(", b"\x09\x6a\1\0\xa3\xf0"), "a ≤"),
+    "symbol field.doc": (doc('\x13SYMBOL 163 \\f "Symbol"\x15 5'), "a ≤ 5"),
+    "field in Symbol.doc": (doc('\x13SYMBOL 68 \\f "Symbol"\x15\x13REF a\x14m\x15', b"\x4f\x4a\1\0"), "a Δμ"),
+    "other font.doc": (doc("m", b"\x4f\x4a\0\0"), "a m"),
+    "letter in Symbol.ppt": (ppt("m", font=1), "μ"),
+    "one byte for each letter.ppt": (ppt("m \xb3 5", font=1, is_narrow=True), "μ ≥ 5"),
+    "inserted symbol.ppt": (ppt("a \uf0a3", sign_font=1), "a ≤"),
+    "letter in Symbol.xls": (xls(font=1), "μ\nμ"),
+}
 LOSSES = {
-    "letter in Symbol.doc": (doc("m", b"\x4f\x4a\1\0"), Caveat.SYMBOL_FONT),
-    "character style.doc": (doc("m", b"\x30\x4a\1\0"), Caveat.SYMBOL_FONT),
-    "inserted symbol.doc": (doc("(", b"\x09\x6a\1\0\xa3\xf0"), Caveat.SYMBOL_FONT),
-    "symbol field.doc": (doc('\x13SYMBOL 163 \\f "Symbol"\x15'), Caveat.SYMBOL_FONT),
+    "unknown sign.doc": (doc("(", b"\x09\x6a\1\0\xf0\xf0"), Caveat.SYMBOL_FONT),
+    "unknown sign.ppt": (ppt("\xf0", font=1), Caveat.SYMBOL_FONT),
     "text box.doc": (doc("b", boxed="c\r\r"), Caveat.UNREAD_TEXT_BOX),
     "equation.doc": (doc("\x13 EMBED Equation.3 \x14\x01\x15"), Caveat.UNREAD_EQUATION),
     "equation field.doc": (doc("\x13EQ \\f(1,2)\x15"), Caveat.UNREAD_EQUATION),
-    "letter in Symbol.ppt": (ppt("m", font=1), Caveat.SYMBOL_FONT),
-    "inserted symbol.ppt": (ppt("a \uf0a3", sign_font=1), Caveat.SYMBOL_FONT),
     "equation.ppt": (ppt("a", program="Equation.3"), Caveat.UNREAD_EQUATION),
     "unnamed equation.ppt": (ppt("a", program="", stored=b"\x0b\0\0\0Equation.3\0"), Caveat.UNREAD_EQUATION),
     "worksheet.ppt": (ppt("a", program="Excel.Sheet.8"), Caveat.UNREAD_OBJECT),
-    "letter in Symbol.xls": (xls(font=1), Caveat.SYMBOL_FONT),
     "text box.xls": (xls(object_type=6), Caveat.UNREAD_TEXT_BOX),
     "filter.xls": (xls(has_filter=True, hidden_row=1), Caveat.FILTERED_ROWS),
     "filter.xlsb": (xlsb(has_filter=True), Caveat.FILTERED_ROWS),
@@ -358,6 +370,12 @@ ORDINARY = {
     "comment.xls": xls(object_type=25),
     "row hidden by hand.xlsb": xlsb(has_filter=False),
 }
+
+
+@pytest.mark.parametrize("name", SIGNS)
+def test_a_binary_file_has_the_signs_that_its_fonts_show(name):
+    content, text = SIGNS[name]
+    assert read(content, name) == (text, [])
 
 
 @pytest.mark.parametrize("name", LOSSES)
