@@ -9,7 +9,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from itertools import groupby
+from itertools import groupby, zip_longest
 from typing import Final
 
 from anydoc import Block, Inline, List, ListItem, Note, Table
@@ -23,11 +23,11 @@ from parsegate_local.writing.inline_marks import Marks, marks_to_plain
 TAB: Final = "\ufdd0"
 """A noncharacter that stands in for a tab, which anydoc would turn into a space."""
 PAGE_BREAK: Final = "\ufdd7"
-"""A noncharacter where a page ends within a paragraph. No emphasis, link or code block runs across it."""
+"""A noncharacter where a page ends within a paragraph or cell. No emphasis, link or code block runs across it."""
 BEFORE_LINE: Final = "\ufdd8"
 """The page begins with the line that has this, so that a heading, list item or row keeps its Markdown prefix."""
-BEFORE_ROW: Final = "\ufdd9"
-"""The same, in a table whose header Word repeats on each page."""
+REPEATED_ROW: Final = "\ufdd9"
+"""In the header of a table, if Word repeats it on each page."""
 NO_TEXT: Final = "\ufdeb"
 """Fills a paragraph that shows only its number. anydoc would drop an empty heading."""
 
@@ -180,7 +180,7 @@ class _Renderer:
     def _table(self, table: Table) -> str:
         if table.kind == "layout":
             return self.blocks([block for row in table.grid for slot in row if slot.cell for block in slot.cell.blocks])
-        rows = self.rows(table)
+        rows = [part for row in self.rows(table) for part in _divided(row)]
         if not any(map(any, rows)):
             return ""
         return markdown_writer.table(rows) if self._markdown else plain_table(rows)
@@ -207,7 +207,9 @@ class _Renderer:
             label = _label(items.marker, item, number)
             body = self._cell(item.blocks)
             if label or body:
-                entries.append(f"{label or bullet} {body}".strip())
+                text = body.lstrip(PAGE_BREAK)
+                breaks = body.removesuffix(text)  # the item's number belongs on its page
+                entries.append(f"{breaks}{label or bullet} {text}".strip())
         return entries
 
     def _cell_text(self, block: Block) -> str:
@@ -286,6 +288,21 @@ def _first_text(item: ListItem) -> str:
     if not inlines:
         return ""
     return inlines[0].text or ""
+
+
+def _divided(row: list[str]) -> list[list[str]]:
+    """Return a row for each page on which a row has text."""
+    if not any(PAGE_BREAK in cell for cell in row):
+        return [row]
+    rows = []
+    breaks = ""
+    for pieces in zip_longest(*(cell.split(PAGE_BREAK) for cell in row), fillvalue=""):
+        cells = [piece.strip() for piece in pieces]
+        if any(cells):
+            rows.append([breaks + cells[0], *cells[1:]])
+            breaks = ""
+        breaks += BEFORE_LINE
+    return rows
 
 
 def _on_each_page(text: str, decorate: Callable[[str], str]) -> str:

@@ -110,6 +110,9 @@ class _Part:
         # The reader replaces these with the number of the page that it puts them on.
         page_fields = (field for field in fields_in(root) if is_margin and field.name == "PAGE")
         self._page_numbers = {text for field in page_fields for text in field.result}
+        # The cells of a row that goes on take turns in the result, page by page.
+        divided_rows = (row for row in descendants(root, "tr") if descendants(row, "lastRenderedPageBreak"))
+        self._divided_cells = {cell for row in divided_rows for cell in descendants(row, "tc")}
         self._read_story(root)
 
     def _read_story(self, root: Element) -> None:
@@ -119,7 +122,7 @@ class _Part:
     def _texts(self, element: Element, font: str) -> Iterator[str]:
         name = local_name(element)
         _ELEMENTS.check(name)
-        if name in _STORIES:
+        if name in _STORIES or element in self._divided_cells:
             self._read_story(element)
         elif name in _DRAWINGS:
             for text_box in self._drawings.check(element):

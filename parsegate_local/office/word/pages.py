@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from itertools import pairwise
 from typing import Final
 from xml.etree.ElementTree import Element
 
 from domain.job.documents import ParsedPage
-from parsegate_local.office.markdown import BEFORE_LINE, BEFORE_ROW, NO_TEXT, PAGE_BREAK, TAB, render_with_notes
+from parsegate_local.office.markdown import BEFORE_LINE, NO_TEXT, PAGE_BREAK, REPEATED_ROW, TAB, render_with_notes
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 from parsegate_local.office.word.document import convert_simplified, simplify_word
 from parsegate_local.office.word.fields import fields_in
@@ -104,25 +105,36 @@ class _BreakMarker:
                 self._insert_break()
 
     def _mark_table(self, table: Element) -> None:
-        """Mark the page breaks in a table.
-
-        A row is one line, so it stays on the page where it begins. Word records a break in each of its cells.
-        """
         rows = descendants(table, "tr")
-        header = child(rows[0], "trPr", "tblHeader") if rows else None
-        is_repeated = header is not None and attribute(header, "val") not in _FALSE
         for row in rows:
-            cells = descendants(row, "tc")
-            breaks = max((len(descendants(cell, "lastRenderedPageBreak")) for cell in cells), default=0)
-            for element in descendants(row, "t", "lastRenderedPageBreak"):
-                if local_name(element) == "t" and _has_text(element):
-                    self._write(element, BEFORE_ROW if is_repeated else BEFORE_LINE)
-                    break
-                if local_name(element) != "t" and breaks:
-                    self._record_break()
-                    breaks -= 1
-            for _ in range(breaks):
-                self._record_break()
+            self._mark_row([_texts_and_breaks(cell) for cell in descendants(row, "tc")])
+        header = child(rows[0], "trPr", "tblHeader") if rows else None
+        if header is not None and attribute(header, "val") not in _FALSE:
+            for text in list(filter(_is_text, _texts_and_breaks(rows[0])))[:1]:
+                _prefix(text, REPEATED_ROW)
+
+    def _mark_row(self, cells: list[list[Element]]) -> None:
+        """Mark the breaks in a row, given the texts and breaks of its cells.
+
+        Word records a break within the row in each cell that goes on, and one before the row in any of them.
+        """
+        texts = [element for cell in cells for element in cell if _is_text(element)]
+        before_row = 0
+        for cell in cells:
+            before_row = max(before_row, _leading_breaks(cell))
+            if any(map(_is_text, cell)):
+                break
+        cells = [cell[min(before_row, _leading_breaks(cell)) :] for cell in cells]
+        for _ in range(before_row):
+            self._record_break()
+        if not texts:
+            return
+        self._write(texts[0], BEFORE_LINE)
+        within_row = max(map(_mark_cell, cells))
+        self.marked += within_row
+        recorded = max(sum(not _is_text(element) for element in cell) for cell in cells)
+        for _ in range(recorded - within_row):
+            self._record_break()
 
     def _starts_page(self, paragraph: Element) -> bool:
         setting = child(paragraph, "pPr", "pageBreakBefore")
@@ -144,12 +156,47 @@ class _BreakMarker:
     def _write(self, element: Element, mark: str) -> None:
         if not _has_text(element):
             return
-        text = element.text or ""
-        position = len(text) - len(text.lstrip())
-        element.text = text[:position] + mark * self._pending + text[position:]
+        _prefix(element, mark * self._pending)
         self.marked += self._pending
         self._pending = 0
         self._is_page_empty = self._awaits_record = self._is_line_empty = False
+
+
+def _texts_and_breaks(element: Element) -> list[Element]:
+    """Return the texts and recorded breaks in an element, without those of text boxes."""
+    name = local_name(element)
+    if name == "lastRenderedPageBreak" or _is_text(element):
+        return [element]
+    if name in {"txbxContent", "Fallback"}:
+        return []
+    return [found for inner in element for found in _texts_and_breaks(inner)]
+
+
+def _leading_breaks(cell: list[Element]) -> int:
+    return next((index for index, element in enumerate(cell) if _is_text(element)), len(cell))
+
+
+def _mark_cell(cell: list[Element]) -> int:
+    """Write each break of a cell into the next text, and return how many were written."""
+    written = pending = 0
+    for element in cell:
+        if _is_text(element):
+            _prefix(element, PAGE_BREAK * pending)
+            written += pending
+            pending = 0
+        else:
+            pending += 1
+    return written
+
+
+def _prefix(element: Element, marks: str) -> None:
+    text = element.text or ""
+    position = len(text) - len(text.lstrip())
+    element.text = text[:position] + marks + text[position:]
+
+
+def _is_text(element: Element) -> bool:
+    return local_name(element) == "t" and _has_text(element)
 
 
 def _has_text(element: Element) -> bool:
@@ -177,17 +224,15 @@ def _cut(document: str) -> list[str]:
     """Return the pages of a rendered document. A Markdown table that goes on gets a header on the new page."""
     pages: list[list[str]] = [[]]
     header: list[str] = []
-    for marked_line in document.split("\n"):
-        line = marked_line.replace(BEFORE_LINE, "").replace(BEFORE_ROW, "")
+    for previous, marked_line in pairwise(["", *document.split("\n")]):
+        line = marked_line.replace(BEFORE_LINE, "").replace(REPEATED_ROW, "")
         if _TABLE_RULE.fullmatch(line) and pages[-1]:
-            header = [pages[-1][-1], line]
+            header = [pages[-1][-1] if REPEATED_ROW in previous else line.replace("---", ""), line]
         elif not line.startswith("|"):
             header = []
-        if breaks := len(marked_line) - len(line):
+        if breaks := marked_line.count(BEFORE_LINE):
             pages += [[] for _ in range(breaks)]
-            if header:
-                blank = header[1].replace("---", "")
-                pages[-1] += [header[0] if BEFORE_ROW in marked_line else blank, header[1]]
+            pages[-1] += header
         first, *rest = line.split(PAGE_BREAK)
         pages[-1].append(first)
         pages += [[piece] for piece in rest]

@@ -285,6 +285,34 @@ def test_a_table_goes_on_as_a_table_on_the_next_page(first_row, header):
     ]
 
 
+@pytest.mark.parametrize(("first_row", "header"), [("<w:tblHeader/>", "| Step | Work |"), ("", "|  |  |")])
+def test_a_row_that_goes_on_belongs_to_each_of_its_pages(first_row, header):
+    steps = paragraph(run("Strip")) + paragraph(RECORDED, run("Paint"))
+    work = paragraph(run("Sand the ", "<w:strike/>"), RECORDED, run("doors", "<w:strike/>"))
+    work += paragraph(RECORDED, run("Let them dry"), properties='<w:pStyle w:val="ListNumber"/>')
+    rows = [cell("Step"), cell("Work")], [steps, work], [cell("Clean"), cell("Sweep")]
+    assert markdown_pages(table(*rows, first_row=first_row), TEXT) == [
+        "| Step | Work |\n| --- | --- |\n| Strip | ~~Sand the~~ |",
+        f"{header}\n| --- | --- |\n| Paint | ~~doors~~ |",
+        f"{header}\n| --- | --- |\n|  | 1. Let them dry |\n| Clean | Sweep |\n\nThe rent is due on Friday.",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("row", "pages"),
+    [
+        ([cell("a", before=RECORDED), paragraph(run("b"), RECORDED, run("c"))], ["one", "a\tb", "c\nend"]),
+        ([cell("a"), cell("b", before=RECORDED)], ["one\na", "b\nend"]),
+        ([paragraph(run("a"), RECORDED), cell("b")], ["one\na\tb", "end"]),
+        ([paragraph(run("a"), RECORDED, RECORDED, run("b"))], ["one\na", "", "b\nend"]),
+        ([paragraph(RECORDED), paragraph(RECORDED)], ["one", "end"]),
+    ],
+)
+def test_a_break_in_a_row_is_counted_once(row, pages):
+    content = word_file(paragraph(run("one")), table(row), paragraph(run("end")))
+    assert [page.text for page in classify(content, "a.docx").pages] == pages
+
+
 def test_headers_footers_and_notes_are_on_their_pages():
     document = word_document(paragraph(run("one"), '<w:r><w:footnoteReference w:id="1"/></w:r>', INSERTED, run("two")))
     document.sections[0].header.paragraphs[0].text = "Lease"
