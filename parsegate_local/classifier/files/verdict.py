@@ -16,6 +16,7 @@ from parsegate_local.classifier.files.web import read_checked_html
 from parsegate_local.classifier.files.word import read_checked_word
 from parsegate_local.classifier.files.workbook import read_checked_workbook
 from parsegate_local.estimates.layout import parse_number
+from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.file_types.file_extension import detect_extension
 from parsegate_local.file_types.file_kind import FileKind, file_kind, file_suffix
 from parsegate_local.file_types.text_kind import encodes_document, text_kind
@@ -25,6 +26,8 @@ from parsegate_local.office.reader import load_package, translated_errors
 
 MAX_WORD_PAGE_CHARACTERS: Final = 12_000
 """Twice what a page of small print holds. A longer one stands for several pages whose breaks were not recorded."""
+MIN_MISSING_PAGES: Final = 2
+"""The estimate of a Word file is often one page too high."""
 NO_BREAKS_WARNING: Final = (
     "The Word file does not record where all of its pages begin, so its page numbers may differ from the printed "
     "ones. For those, save it again in Word, or submit it without routing."
@@ -81,18 +84,28 @@ def classify_file(
     classes = tuple(
         PageClass(page.page_number, PageReason.PLAIN_TEXT if page.text.strip() else PageReason.BLANK) for page in pages
     )
-    warnings = (NO_BREAKS_WARNING,) if kind == "docx" and _lacks_breaks(content, pages) else ()
+    warnings = (NO_BREAKS_WARNING,) if kind == "docx" and _lacks_breaks(content, filename, pages) else ()
     return ClassifiedPages(classes, tuple(pages) if with_text else (), PageReason.PLAIN_TEXT, warnings)
 
 
-def _lacks_breaks(content: BinaryIO, pages: list[ParsedPage]) -> bool:
-    """Whether a Word file has a page that is far too long, or states that it has more pages than these."""
+def _lacks_breaks(content: BinaryIO, filename: str, pages: list[ParsedPage]) -> bool:
+    """Whether a Word file has a page that is far too long, or has more pages than these by its count or its length."""
     if any(len(page.text) > MAX_WORD_PAGE_CHARACTERS for page in pages):
         return True
+    stated = _stated_pages(content)
+    if stated > len(pages):
+        return True
+    # Programs that lay out no pages leave the count of their template, which is 1.
+    if stated == len(pages) > 1:
+        return False
+    return count_pages(content, filename).pages - len(pages) >= MIN_MISSING_PAGES
+
+
+def _stated_pages(content: BinaryIO) -> float:
     package = load_package(content, "docx")
     properties = map(package.read_optional, package.related("", "extended-properties", "extendedProperties"))
-    stated = (child(root, "Pages") for root in properties)
-    return any(parse_number(count.text, 0) > len(pages) for count in stated if count is not None)
+    counts = (child(root, "Pages") for root in properties)
+    return max((parse_number(count.text, 0) for count in counts if count is not None), default=0)
 
 
 def _is_routed(content: BinaryIO, filename: str, kind: FileKind) -> bool:

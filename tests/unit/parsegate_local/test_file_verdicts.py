@@ -256,7 +256,15 @@ def test_word_pages_follow_the_recorded_breaks_and_count_an_inserted_one_once():
 
 def test_a_long_word_file_without_recorded_breaks_has_a_warning():
     assert len(classify(word_file(*[TEXT] * 600), "a.docx").warnings) == 1
-    assert not classify(word_file(*[TEXT] * 100), "a.docx").warnings
+    assert len(classify(word_file(*[TEXT] * 100), "a.docx").warnings) == 1
+    assert not classify(word_file(*[TEXT] * 40), "a.docx").warnings
+
+
+@pytest.mark.parametrize(("stated", "warnings"), [("2", 0), ("1", 1), ("", 1)])
+def test_a_count_that_word_confirms_outweighs_the_estimate(stated, warnings):
+    content = word_file(*[TEXT] * 70, paragraph(RECORDED, run("two")), *[TEXT] * 70)
+    content = edited(content, "docProps/app.xml", "<Pages>1<", f"<Pages>{stated}<")
+    assert len(classify(content, "a.docx").warnings) == warnings
 
 
 @pytest.mark.parametrize(("stated", "warnings"), [("2", 0), ("5", 1), ("", 0)])
