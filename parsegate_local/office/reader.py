@@ -32,6 +32,7 @@ from parsegate_local.file_types.archives import (
 )
 from parsegate_local.file_types.file_kind import FileKind, file_size
 from parsegate_local.office.binary.formats import repair_xlsb_formats
+from parsegate_local.office.binary.pictures import has_large_picture
 from parsegate_local.office.binary.prepare import prepare_old_format
 from parsegate_local.office.binary.workbook import check_xlsb
 from parsegate_local.office.epub import mark_chapters
@@ -39,6 +40,7 @@ from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.markdown import render_page
 from parsegate_local.office.opendocument.document import mark_sheets, read_odp, read_odt
 from parsegate_local.office.package import MAX_DEPTH, Package, descendants, relationships_xml
+from parsegate_local.office.pictures import with_picture_warning
 from parsegate_local.office.rtf.reader import read_rtf
 from parsegate_local.office.sheets.workbook import read_sheets, sheet_page, sheets_in, visible_sheets
 from parsegate_local.office.slides.presentation import read_slides, visible_slides
@@ -87,6 +89,8 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
             pages = [read_rtf(data)]
         else:
             pages = _read_whole(prepare_old_format(data, format_name), format_name)
+            has_picture = has_large_picture(data, format_name)
+            pages = [with_picture_warning(page, has_large_picture=has_picture) for page in pages]
         return list(_select(pages, select_pages).values())
 
 

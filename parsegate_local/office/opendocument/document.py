@@ -10,6 +10,7 @@ from anydoc import Document, to_document
 from domain.job.documents import ParsedPage
 from parsegate_local.office.markdown import render_page
 from parsegate_local.office.opendocument.numerals import mark_list_styles
+from parsegate_local.office.opendocument.pictures import picture_areas, slide_area
 from parsegate_local.office.opendocument.shapes import (
     NAMESPACE,
     expose_slide_shapes,
@@ -19,6 +20,7 @@ from parsegate_local.office.opendocument.shapes import (
 )
 from parsegate_local.office.opendocument.styles import apply_styles
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.office.pictures import is_large_in_text, is_large_on_slide, with_picture_warning
 from parsegate_local.office.slides.presentation import SEPARATOR, slide_pages
 
 _CONTENT: Final = "content.xml"
@@ -30,8 +32,10 @@ def read_odt(package: Package) -> ParsedPage:
     for name in (_CONTENT, _STYLES):
         if (root := package.read_optional(name)) is not None and mark_list_styles(root):
             package.write(name, root)
+    content = package.read_optional(_CONTENT) if _may_have_pictures(package) else None
+    has_picture = content is not None and is_large_in_text(picture_areas(content))
     document = convert_odt(package, with_margins=True)
-    return render_page(1, document.blocks, document.notes)
+    return with_picture_warning(render_page(1, document.blocks, document.notes), has_large_picture=has_picture)
 
 
 def convert_odt(package: Package, *, with_margins: bool) -> Document:
@@ -53,7 +57,16 @@ def convert_odt(package: Package, *, with_margins: bool) -> Document:
 def read_odp(package: Package) -> list[ParsedPage]:
     """Return one page per visible slide."""
     document, count = convert_odp(package)
-    return slide_pages(document, list(range(1, count + 1)))
+    pages = slide_pages(document, list(range(1, count + 1)))
+    if not _may_have_pictures(package):
+        return pages
+    area = slide_area(_read_styles(package))
+    (presentation,) = descendants(package.read(_CONTENT), "presentation")
+    slides = presentation[::2]  # each is followed by its separator
+    return [
+        with_picture_warning(page, has_large_picture=is_large_on_slide(picture_areas(slide), area))
+        for page, slide in zip(pages, slides, strict=True)
+    ]
 
 
 def convert_odp(package: Package, *, include_hidden: bool = False) -> tuple[Document, int]:
@@ -87,6 +100,10 @@ def mark_sheets(package: Package) -> None:
         note_sheet_shapes(package, root)
         note_objects(package, root)
         package.write(_CONTENT, root)
+
+
+def _may_have_pictures(package: Package) -> bool:
+    return b":image" in package.parts.get(_CONTENT, b"")
 
 
 def _read_styles(package: Package) -> Element:

@@ -29,6 +29,15 @@ def margin_documents(data: bytes, kind: bytes) -> Iterator[bytes]:
         yield rb"{\rtf1%b%b{%b}" % (defaults, tables, content)
 
 
+def without_margins(data: bytes) -> Iterator[bytes]:
+    """Yield the parts of a document between its headers and footers."""
+    position = 0
+    for start, content in _groups(data, re.compile(_GROUP % rb"(?:header|footer)[lrf]?")):
+        yield data[position : start.start()]
+        position = start.end() + len(content)
+    yield data[position:]
+
+
 def _groups(data: bytes, pattern: re.Pattern[bytes]) -> Iterator[tuple[re.Match[bytes], bytes]]:
     """Yield the start of each group that matches, and the rest of it with its closing brace."""
     position = 0

@@ -8,8 +8,10 @@ from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.markdown import plain_text, render_page
 from parsegate_local.office.numerals import use_stored_rtf_numbers
+from parsegate_local.office.pictures import with_picture_warning
 from parsegate_local.office.rtf.document import mark_rtf
 from parsegate_local.office.rtf.margins import margin_documents
+from parsegate_local.office.rtf.pictures import has_large_picture
 from parsegate_local.office.word.ruby import restore_rtf_ruby
 
 
@@ -17,7 +19,7 @@ def read_rtf(data: bytes) -> ParsedPage:
     """Return one page: each distinct header, the body, each distinct footer, and the notes."""
     body = _convert(data)
     blocks = [*_margin_blocks(data, b"header"), *body.blocks, *_margin_blocks(data, b"footer")]
-    return render_page(1, blocks, body.notes)
+    return with_picture_warning(render_page(1, blocks, body.notes), has_large_picture=has_large_picture(data))
 
 
 def _convert(data: bytes) -> Document:

@@ -28,8 +28,10 @@ from parsegate_local.office.package import (
     local_name,
     relationships_part,
 )
+from parsegate_local.office.pictures import with_picture_warning
 from parsegate_local.office.slides.layout import Slide, kind_of
 from parsegate_local.office.slides.omissions import note_omissions
+from parsegate_local.office.slides.pictures import slides_with_large_pictures
 from parsegate_local.office.slides.text import rewrite_paragraphs
 from parsegate_local.office.slides.visibility import remove_invisible_text
 from parsegate_local.office.unread import note_objects_in_xml
@@ -62,7 +64,10 @@ def read_slides(package: Package, main: str, slides: dict[int, str]) -> list[Par
     """Read PowerPoint slides, given as page numbers and relationship ids. Speaker notes follow as a quotation."""
     if not slides:
         return []
-    return slide_pages(convert_slides(package, main, list(slides.values())), list(slides))
+    ids = list(slides.values())
+    with_pictures = slides_with_large_pictures(package, main, ids)
+    pages = slide_pages(convert_slides(package, main, ids), list(slides))
+    return [with_picture_warning(page, has_large_picture=slides[page.page_number] in with_pictures) for page in pages]
 
 
 def convert_slides(package: Package, main: str, slides: list[str]) -> Document:

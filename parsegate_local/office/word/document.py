@@ -26,6 +26,7 @@ from parsegate_local.office.package import (
     relationships_xml,
     sibling,
 )
+from parsegate_local.office.pictures import with_picture_warning
 from parsegate_local.office.unread import note_objects_in_xml
 from parsegate_local.office.word.changes import join_paragraphs, remove_deletions
 from parsegate_local.office.word.headers import shown_margins
@@ -34,6 +35,7 @@ from parsegate_local.office.word.lists import check_clauses, join_lists
 from parsegate_local.office.word.notes import label_notes
 from parsegate_local.office.word.numbers import read_numbering
 from parsegate_local.office.word.omissions import may_have_omissions, note_omissions
+from parsegate_local.office.word.pictures import has_large_picture
 from parsegate_local.office.word.runs import RunFormatter, literal_text, symbol_text
 from parsegate_local.office.word.styles import Stylesheet
 from parsegate_local.office.word.underlines import inserted_runs
@@ -61,13 +63,14 @@ def read_word(package: Package, main: str) -> ParsedPage:
     """Return one page: each distinct header, the body, each distinct footer, and the notes."""
     styles = Stylesheet(package, main)
     clause_openings = simplify_word(package, main, styles)
+    has_picture = has_large_picture(package, main)
     if not has_outline(package.parts[main], styles):
         _guess_headings(package, main, styles)
     content = convert_simplified(package, main)
     blocks = [*content.headers, *content.body.blocks, *content.footers]
     page = render_page(1, blocks, content.body.notes, content.note_labels)
     check_clauses(clause_openings, page.text)
-    return page
+    return with_picture_warning(page, has_large_picture=has_picture)
 
 
 def convert_word(package: Package, main: str) -> WordContent:
