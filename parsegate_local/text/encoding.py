@@ -1,26 +1,43 @@
-"""Decodes text by its byte order mark, by the encoding that is stated for it, or else by a guess."""
+"""Decodes text by its byte order mark, by the encoding that is stated for it, or else by chardet's guess."""
 
 from __future__ import annotations
 
 import codecs
 import re
 from collections.abc import Iterator
+from itertools import islice
 from typing import Final
 
+import chardet
 import webencodings
 from bs4.dammit import EncodingDetector
 
 from domain.errors import DocumentRefused
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.file_types.file_kind import detect_bomless_utf16, has_few_controls, marked_encoding
-from parsegate_local.text.encoding_guess import MAX_DAMAGE_IN_LEGACY, count_non_ascii, guess_encoding
 from parsegate_local.text.japanese import JAPANESE_ESCAPE, JIS_ENCODINGS, decode_jis
 
 MIN_UTF8_CHARACTERS: Final = 5
 """With fewer distinct non-ASCII characters, legacy text can be valid UTF-8 by chance, as 茅台 is in GBK."""
 MAX_DAMAGE_IN_UTF8: Final = 0.25
 """The share of invalid characters among the non-ASCII ones. Legacy text that is read as UTF-8 has more."""
+MAX_DAMAGE_IN_LEGACY: Final = 0.02
+"""The same share for any other stated charset. A wrong one accepts most bytes too."""
+MIN_CONFIDENCE: Final = 0.4
+"""Among 1,000 tables and texts, no wrong guess had more than 0.33."""
+CONTEXT_BYTES: Final = 30
+"""How much ASCII chardet sees beside other bytes. With less, it misreads a lone £. With whole lines, it is sure of a
+wrong encoding for English text, which reads the same in all of them."""
 
+_CANDIDATES: Final = (
+    *("cp1250", "cp1251", "cp1252", "cp1253", "cp1254", "cp1255", "cp1256", "cp1257", "cp1258", "cp874"),
+    *("cp932", "cp949", "cp950", "gb18030", "euc_jp", "koi8_r", "koi8_u", "mac_roman", "mac_cyrillic"),
+    *("iso8859_2", "iso8859_5", "iso8859_6", "iso8859_7", "iso8859_15", "cp855", "cp866"),
+)
+"""The code pages of Windows, and the common others. With all of its own, chardet misreads more tables."""
+_PASSAGE: Final = re.compile(rb"(?:[\x80-\xff][\t -\x7f]{0,%d}+)++" % CONTEXT_BYTES)
+_CONTEXT_BEFORE: Final = re.compile(rb"[\t -\x7f]*+\Z")
+_MAX_PASSAGES: Final = 2000
 _DECLARATION_BYTES: Final = 16 * 1024
 _CODING_COMMENT: Final = re.compile(rb"(?:.*\n)?[ \t]*(?:#|//|/\*|--|;|%).*?\b(?:file|en)?coding[:=][ \t]*([-\w.]+)")
 """As in the first two lines of Python and Ruby files, and for Emacs and Vim."""
@@ -49,16 +66,7 @@ def decode_text(raw: bytes, *stated: str | None) -> str:
     for encoding in _likely_encodings(raw, encodings):
         if (text := _decode_if_fitting(raw, encoding)) is not None:
             return text
-    guess = guess_encoding(raw)
-    if guess is None:
-        raise _not_text_error()
-    if not guess.is_certain:
-        note_caveat(
-            Caveat.GUESSED_ENCODING,
-            f"The text's encoding is uncertain, and was assumed to be {_display_name(guess.encoding)}. "
-            "If letters are wrong, save the file as UTF-8.",
-        )
-    return _decode_with_replacements(raw, guess.encoding)
+    return _decode_by_guess(raw)
 
 
 def declared_encoding(raw: bytes) -> str | None:
@@ -142,17 +150,39 @@ def _decode_if_fitting(raw: bytes, encoding: str) -> str | None:
     max_damage = MAX_DAMAGE_IN_UTF8 if encoding == "utf-8" else MAX_DAMAGE_IN_LEGACY
     # Any other encoding would turn all the words into escape codes.
     is_evident = encoding.startswith("iso2022_jp") and JAPANESE_ESCAPE.search(raw) is not None
-    if not is_evident and damage > max_damage * count_non_ascii(text):
+    if not is_evident and damage > max_damage * _count_non_ascii(text):
         return None
     _note_damage(encoding)
     return text
 
 
-def _decode_with_replacements(raw: bytes, encoding: str) -> str:
+def _count_non_ascii(text: str) -> int:
+    return len(text) - len(text.encode("ascii", errors="ignore"))
+
+
+def _decode_by_guess(raw: bytes) -> str:
+    sample = b"\n".join(islice(_passages(raw), _MAX_PASSAGES))
+    guess = chardet.detect(sample, include_encodings=_CANDIDATES, compat_names=False)
+    encoding = _codec_name(guess["encoding"])
+    if encoding is None:
+        raise _not_text_error()
+    if guess["confidence"] < MIN_CONFIDENCE:
+        note_caveat(
+            Caveat.GUESSED_ENCODING,
+            f"The text's encoding is uncertain, and was assumed to be {_display_name(encoding)}. "
+            "If letters are wrong, save the file as UTF-8.",
+        )
     if (text := _try_decode(raw, encoding)) is not None:
         return text
     _note_damage(encoding)
     return raw.decode(encoding, errors="replace")
+
+
+def _passages(raw: bytes) -> Iterator[bytes]:
+    """Yield the bytes outside ASCII, with a little of their lines. chardet scores only the first 16 KB that it gets."""
+    for passage in _PASSAGE.finditer(raw):
+        before = _CONTEXT_BEFORE.search(raw, max(0, passage.start() - CONTEXT_BYTES), passage.start())
+        yield (before[0] if before else b"") + passage[0]
 
 
 def _try_decode(raw: bytes, encoding: str) -> str | None:

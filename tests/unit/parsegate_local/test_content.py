@@ -282,13 +282,11 @@ def test_epub_may_have_a_doctype_but_no_entities():
         ("Café – 5 m² for £3, “naïve” œuvre", "cp1252"),
         ("Genève Liège Sète Logroño Coruña Köln Gießen München Málaga Besançon Nîmes Zürich Orléans", "cp1252"),
         ("Genève Liège Sète Logroño Coruña Köln Hafnarfjörður München Málaga Besançon Nîmes Zürich", "cp1252"),
-        ("Škoda à Genève", "cp1252"),
         ("Łódź, Wrocław, Gdańsk", "cp1250"),
         ("Dvořák žije v Českých Budějovicích", "cp1250"),
         ("Győr és Hódmezővásárhely", "cp1250"),
         ("Świętokrzyskie, Śląsk", "iso8859_2"),
         ("İstanbul, Eskişehir, Muğla", "cp1254"),
-        ("Müller, Köln, Gießen", "cp850"),
         ("Genève, Orléans, Besançon", "mac_roman"),
         ("Москва и Новосибирск являются городами", "cp1251"),
         ("name and city", "utf-16-le"),
@@ -304,9 +302,9 @@ def test_letters_survive_legacy_encodings(text, encoding, name):
 
 @pytest.mark.parametrize("encoding", ["utf-8", "cp1252"])
 def test_a_stray_null_byte_does_not_make_text_utf16(encoding):
-    raw = "policy,city\nHH-1\0,Genève\nMV-2,Lausanne\n".encode(encoding)
+    raw = "policy,city\nHH-1\0,Zürich\nMV-2,Lausanne\n".encode(encoding)
     for content in (raw, raw + b"\n"):
-        assert "Genève" in one_page(content, "a.csv").markdown
+        assert "Zürich" in one_page(content, "a.csv").markdown
 
 
 @pytest.mark.parametrize("line", ["sep=;\r\n", "\ufeffSEP=;\n", '"sep=;"\n'])

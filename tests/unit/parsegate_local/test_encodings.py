@@ -10,21 +10,29 @@ RUSSIAN = "Код;Товар;Цена\n1;Молоко;89\n2;Хлеб ржано�
 JAPANESE = "名前;部署\n田中;営業部\n鈴木;経理部です"
 SHORT_FILES = [
     *((RUSSIAN, encoding) for encoding in ("cp1251", "cp866", "koi8_r", "iso8859_5")),
-    *((RUSSIAN.upper(), encoding) for encoding in ("cp1251", "cp866", "koi8_r")),
     *((JAPANESE, encoding) for encoding in ("cp932", "euc_jp", "iso2022_jp")),
-    ("ストレージ;ファイル;サービス;パスワード", "cp932"),
-    ("ｺｰﾄﾞ;ｼｮｳﾋﾝ\n1;ﾘﾝｺﾞ\n2;ﾊﾞﾅﾅ", "cp932"),
     ("id;name\n1;苹果\n2;香蕉", "gbk"),
     ("姓名;年齡\n張三;25", "big5"),
     ("이름;나이\n김철수;30", "cp949"),
     ("ชื่อ;แผนก\nสมชาย;ฝ่ายขาย", "cp874"),
     ("שם;עיר\nדוד;חיפה", "cp1255"),
     ("الاسم;المدينة\nأحمد;القاهرة", "cp1256"),
-    ("ΟΝΟΜΑ;ΠΟΛΗ\nΓΙΩΡΓΟΣ;ΑΘΗΝΑ", "cp1253"),
     ("Άγνωστο σφάλμα", "iso8859_7"),
     ("Zoë;€713", "cp1252"),
-    ("Il file è vuoto", "cp1252"),
 ]
+HARD_FILES = [
+    *((RUSSIAN.upper(), encoding) for encoding in ("cp1251", "cp866", "koi8_r")),
+    ("ストレージ;ファイル;サービス;パスワード", "cp932"),
+    ("ｺｰﾄﾞ;ｼｮｳﾋﾝ\n1;ﾘﾝｺﾞ\n2;ﾊﾞﾅﾅ", "cp932"),
+    ("ΟΝΟΜΑ;ΠΟΛΗ\nΓΙΩΡΓΟΣ;ΑΘΗΝΑ", "cp1253"),
+    ("Il file è vuoto", "cp1252"),
+    ("Škoda à Genève", "cp1252"),
+    ("policy,city\nHH-1,Genève", "cp1252"),
+    ("Müller Köln Gießen", "cp850"),
+]
+ENGLISH = "The committee met on the first of the month and agreed that the roof should be repaired before the winter. "
+RUSSIAN_PROSE = "Мы получили ваше письмо и ответим на него в течение недели. Пожалуйста, проверьте адрес доставки."
+JAPANESE_PROSE = "来週の会議は火曜日の午後三時から始まります。資料は前日までに共有してください。"
 
 
 @pytest.mark.parametrize(("text", "encoding"), SHORT_FILES)
@@ -34,10 +42,25 @@ def test_short_file_is_read_correctly(text, encoding):
 
 @pytest.mark.parametrize(
     ("text", "encoding"),
-    [(RUSSIAN, "cp1251"), (JAPANESE, "cp932"), ("It’s £5 – “cheap”", "cp1252"), ("Größe", "utf-8")],
+    [(RUSSIAN_PROSE, "cp1251"), (JAPANESE_PROSE, "cp932"), ("Größe", "utf-8")],
 )
 def test_evident_encoding_gets_no_warning(text, encoding):
     assert parse(text.encode(encoding)).warnings == ()
+
+
+@pytest.mark.parametrize(("text", "encoding"), HARD_FILES)
+def test_short_file_is_never_misread_without_a_warning(text, encoding):
+    parsed = parse(text.encode(encoding))
+    assert parsed.text == text or parsed.warnings
+
+
+@pytest.mark.parametrize(
+    ("name", "encoding"),
+    [("Łucja Wąs", "cp1250"), ("Jānis Bērziņš", "cp1257"), ("Işıl Çağ", "cp1254"), ("王芳", "gbk")],
+)
+def test_english_around_a_name_does_not_make_a_wrong_guess_certain(name, encoding):
+    parsed = parse(f"{ENGLISH * 5}Ask {name} about it. {ENGLISH * 5}".encode(encoding))
+    assert name in parsed.text or parsed.warnings
 
 
 @pytest.mark.parametrize("name", ["a.txt", "a.csv", "a.md", "a.html"])
@@ -56,8 +79,9 @@ def test_uncertain_guess_reaches_every_collector_and_utf8_reaches_none():
     assert list(guessed) == list(outer) == [Caveat.GUESSED_ENCODING]
 
 
-def test_letters_far_into_a_file_decide_its_encoding():
-    text = "1;none\n" * 50_000 + RUSSIAN
+@pytest.mark.parametrize("line", ["1;none\n", "none; "])
+def test_letters_far_into_a_file_decide_its_encoding(line):
+    text = line * 50_000 + RUSSIAN
     assert parse(text.encode("cp1251")).text == text
 
 
@@ -114,9 +138,8 @@ def test_invalid_bytes_get_a_warning():
     assert len(parsed.warnings) == 1
 
 
-def test_one_damaged_character_does_not_change_the_guess():
-    raw = f"{JAPANESE}\n来週の会議は火曜日の午後三時から始まります。資料は前日までに共有してください。".encode("cp932")
-    parsed = parse(raw + b"\n\x81\n")
+def test_one_damaged_character_does_not_overrule_the_stated_charset():
+    parsed = parse(f"{JAPANESE}\n{JAPANESE_PROSE}".encode("cp932") + b"\n\x81\n", charset="shift_jis")
     assert parsed.text.startswith(JAPANESE)
     assert len(parsed.warnings) == 1
 

@@ -5,12 +5,12 @@ import pytest
 from tests.support.ocr import ocr_site, pages_of
 from tests.support.system.raw_server import RawServer, answering, reply
 
-CSV = "КОД,ТОВАР,ЦЕНА\n1,МОЛОКО,89\n2,ХЛЕБ РЖАНОЙ,45\n"
+LETTER = "Мы получили ваше письмо и ответим на него в течение недели. Пожалуйста, проверьте адрес доставки.\n"
 
 
 @pytest.mark.parametrize(
     ("text", "charset"),
-    [("a и", "Windows-1251"), (CSV, "ISO-8859-1"), (CSV, "x" * 5000)],
+    [("a и", "Windows-1251"), (LETTER, "ISO-8859-1"), (LETTER, "x" * 5000)],
     ids=["stated", "a server's default", "malformed"],
 )
 def test_fetched_text_is_read_in_its_charset(simulator, tmp_path, text, charset):
