@@ -12,6 +12,9 @@ from typing import Final, NamedTuple
 from domain.errors import RequestConflict, RequestRejected
 from domain.settings import Mode
 
+MODE_CONFLICTS: Final = frozenset({"not_local", "stays_local"})
+"""The reasons for which a request is refused if its job would not be parsed where it asks."""
+
 
 @dataclass(frozen=True)
 class EffectiveMode:

@@ -16,6 +16,7 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.errors import RequestConflict
+from domain.job.local_choice import MODE_CONFLICTS
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.middleware import header_text, raw_headers
@@ -93,6 +94,8 @@ class InFlightKeys:
             async with self._lock_in_database(key_id):
                 yield
         except RequestConflict as error:
+            if error.reason in MODE_CONFLICTS:
+                raise  # It is not about the key, and another key would not help.
             # Programs rely on this status and code for every conflict, and take a 409 to mean "still in progress".
             detail = str(error)
             if await run_in(self._pool, was_key_used, key_id):

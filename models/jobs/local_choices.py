@@ -43,14 +43,14 @@ _STILL: Final = datetime.max.replace(tzinfo=UTC)
 
 @dataclass
 class _History:
-    """When local mode was last chosen for a file, and when the provider's pages of it were last asked for."""
+    """When a tenant last chose local mode for a file, and when it last asked for pages that the provider parsed."""
 
     chosen_at: datetime = _NEVER
     bought_at: datetime = _NEVER
 
-    @property
-    def is_kept_local(self) -> bool:
-        return self.chosen_at > self.bought_at
+
+_Histories = defaultdict[tuple[str, str], _History]
+"""By a file's hash or URL, and the tenant."""
 
 
 def record_choices(hashes: Collection[str], tenant: str, user_id: UUID, now: datetime) -> None:
@@ -70,46 +70,52 @@ def record_replaced_choice(last: Job, now: datetime) -> None:
 
 
 def find_kept_contents(hashes: Collection[str], reach: Reach) -> set[str]:
-    """Those of the SHA-256 hashes for which local mode was chosen, unless the provider has parsed the file."""
-    histories: dict[str, _History] = defaultdict(_History)
+    """Those of the SHA-256 hashes for which a tenant chose local mode, unless it has had the provider parse them."""
+    histories = _Histories(_History)
     for some in chunked(hashes, IDS_PER_QUERY):
         _read_jobs(histories, content_hash(), some, reach)
         with reading():
             choices = list(LocalChoice.select().where(LocalChoice.sha256.in_(some)))
         for choice in choices:
             if reach.covers(choice.tenant, choice.user_id):
-                history = histories[choice.sha256]
+                history = histories[choice.sha256, choice.tenant]
                 history.chosen_at = max(history.chosen_at, choice.chosen_at)
-    return {sha256 for sha256, history in histories.items() if history.is_kept_local}
+    return _kept_files(histories)
 
 
 def find_kept_sources(urls: Sequence[str], reach: Reach) -> set[str]:
     """Like `find_kept_contents`, for URLs. This scans the documents, and a deleted one has no URL."""
-    histories: dict[str, _History] = defaultdict(_History)
+    histories = _Histories(_History)
     if urls:
         _read_jobs(histories, Document.source, urls, reach)
-    return {url for url, history in histories.items() if history.is_kept_local}
+    return _kept_files(histories)
 
 
-def _read_jobs(histories: dict[str, _History], key: Any, values: Sequence[str], reach: Reach) -> None:
+def _kept_files(histories: _Histories) -> set[str]:
+    return {file for (file, _), history in histories.items() if history.chosen_at > history.bought_at}
+
+
+def _read_jobs(histories: _Histories, key: Any, values: Sequence[str], reach: Reach) -> None:
     """Add the jobs of the documents whose `key` is one of the `values`."""
     has_deleted_tag = Document.deleted_at.is_null(False) & is_local_only()
     is_choice = (Job.is_kept_local | has_deleted_tag) & ~Document.has_automatic_tag
     is_bought = has_provider_pages() & ~Job.simulated
-    columns = (Document.tenant, Document.user_id, Document.deleted_at, Job.created_at, Case(None, [(is_bought, 1)], 0))
+    of_document = (key.alias("file"), Document.tenant, Document.user_id, Document.deleted_at)
+    of_job = (Job.created_at, Job.state, Job.options, Case(None, [(is_bought, 1)], 0).alias("is_bought"))
     # The reach is not part of the query, or the database might prefer the index of a user's documents.
-    query = Job.select(key, *columns).join(Document)
+    query = Job.select(*of_document, *of_job).join(Document)
     with reading():
-        rows: list[Any] = list(query.where(key.in_(values), Job.replaced_by.is_null(), is_choice | is_bought).tuples())
-    for value, tenant, user_id, deleted_at, created_at, was_bought in rows:
-        if not reach.covers(tenant, user_id):
+        rows: list[Any] = list(query.where(key.in_(values), Job.replaced_by.is_null(), is_choice | is_bought).objects())
+    for row in rows:
+        if not reach.covers(row.tenant, row.user_id):
             continue
-        history = histories[value]
-        if was_bought:
-            # Stored pages outweigh every choice. Deleted ones would be bought again, so only a later choice counts.
-            history.bought_at = max(history.bought_at, _STILL if deleted_at is None else created_at)
-        else:
-            history.chosen_at = max(history.chosen_at, created_at)
+        history = histories[row.file, row.tenant]
+        if not row.is_bought:
+            history.chosen_at = max(history.chosen_at, row.created_at)
+            continue
+        # A whole stored result outweighs every choice. Any other leaves pages to buy, so a later choice counts.
+        is_whole = row.state == JobState.COMPLETED and not row.options.get("page_ranges")
+        history.bought_at = max(history.bought_at, _STILL if is_whole and row.deleted_at is None else row.created_at)
 
 
 def mode_for_retry(job: Job, last: Job, flags: LocalFlags, active: EffectiveMode) -> JobMode:
@@ -154,7 +160,9 @@ def _is_kept_local(jobs: Sequence[Job], document: Document) -> bool:
     is_of_command = jobs[0].requested_by is Caller.COMMAND or jobs[0].documents_only  # `submit` sets only the second.
     if not is_of_command or document.content_sha256 is None:
         return False
-    return bool(find_kept_contents([document.content_sha256], _reach_of(jobs[0], document)))
+    hashes = [document.content_sha256]
+    reach = _reach_of(jobs[0], document)
+    return bool(find_tagged_contents(hashes, reach) or find_kept_contents(hashes, reach))
 
 
 def _has_whole_local_result(jobs: Sequence[Job]) -> bool:

@@ -15,7 +15,7 @@ from domain.job.callers import Caller
 from domain.job.coverage import inherited_pages, remaining_pages, retryable_pages
 from domain.job.fallback import has_mock_pages
 from domain.job.local_choice import NO_FLAGS, JobMode, LocalFlags
-from domain.job.local_kinds import LOCAL_KINDS, has_local_kind
+from domain.job.local_kinds import LOCAL_KINDS, local_kind_of
 from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import has_earlier_version
 from domain.job.options import check_options
@@ -242,6 +242,8 @@ def check_retryable(job: Job, flags: LocalFlags = NO_FLAGS) -> None:
         )
     # The result need not be outdated: this is also how it gets the correction of a rare fault.
     can_improve = job.state == JobState.COMPLETED and (retryable_pages(job) or has_earlier_version(job))
+    if flags.upload_local and (kind := local_kind_of(job)) is not None:
+        raise RequestConflict(kind.refusal_ending, reason="stays_local")
     can_upload = flags.upload_local and _has_pages_to_upload(job)
     if job.state not in WITHOUT_RESULT and not can_improve and not can_upload:
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
@@ -255,7 +257,7 @@ def check_retryable(job: Job, flags: LocalFlags = NO_FLAGS) -> None:
 
 def _has_pages_to_upload(job: Job) -> bool:
     """Whether a job has completed with local pages that the provider could parse instead."""
-    return job.state == JobState.COMPLETED and has_mock_pages(job) and not has_local_kind(job)
+    return job.state == JobState.COMPLETED and has_mock_pages(job)
 
 
 def _check_same_tier(later: Job, tier: str | None) -> None:

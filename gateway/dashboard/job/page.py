@@ -14,6 +14,7 @@ import falcon.asgi
 
 from domain.errors import ResultLost
 from domain.job.coverage import has_readable_result, parsed_at_of, remaining_pages, retryable_pages, shows_result
+from domain.job.local_kinds import has_local_kind
 from domain.job.local_only import has_local_only_tag
 from domain.job.states import FINAL, JobState
 from domain.job.submission import NO_USER
@@ -133,7 +134,7 @@ class JobPage(Page):
             "starts": None if position.starts_at is None else formatter.time(position.starts_at),
             "may_delete": may_change and is_own,
             "may_cancel": may_change and is_own and state not in FINAL,
-            "may_upload": job.is_kept_local and not has_local_only_tag(job.tags),
+            "may_upload": job.is_kept_local and not has_local_only_tag(job.tags) and not has_local_kind(job),
             "may_retry": may_change
             and is_own
             and (state in WITHOUT_RESULT or has_gaps)

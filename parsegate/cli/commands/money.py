@@ -24,6 +24,7 @@ from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect, has_server
 from parsegate.cli.data_choice import reads_money
 from parsegate.cli.formatting import format_dollars, pluralize
+from parsegate.cli.local_mode import read_status
 from parsegate.cli.output import json_option, print_json, print_result
 from parsegate.cli.quote_notes import price_notes, rate_note
 from parsegate.cli.submission_options import (
@@ -124,6 +125,7 @@ def _show_estimate(
 def show_quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) -> None:
     """Print what the documents would cost if submitted with these fields."""
     with connect(timeout_s=UPLOAD_TIMEOUT_S) as client:
+        read_status(client)
         # Split evenly, because the API returns an error for a request whose only file cannot be priced.
         count = math.ceil(len(files) / MAX_FILES_PER_REQUEST)
         bounds = [len(files) * number // count for number in range(count + 1)]

@@ -96,7 +96,7 @@ def redo_jobs(
 
 def _print_quote(response: Mapping[str, Any]) -> None:
     if not response["documents"]:
-        click.echo("No fallback results to re-parse.")
+        click.echo("No local results to re-parse. A redo takes no failed job, and no file that is never uploaded.")
         return
     _print_files(response["files"])
     fits = (

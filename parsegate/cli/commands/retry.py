@@ -14,7 +14,7 @@ from parsegate.cli.commands.parameters import Choice, confirm
 from parsegate.cli.connection import call, connect
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_ids
-from parsegate.cli.local_mode import upload_local_option
+from parsegate.cli.local_mode import read_status, upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate_client import Client, Conflict, InvalidRequest, NotFound, PermissionDenied
 
@@ -68,6 +68,7 @@ def retry_jobs(
         raise click.UsageError("--upload-local needs job ids.")
     body = _request_body(tier, upload_local=upload_local)
     with connect() as client:
+        read_status(client)
         if job_ids:
             selected = resolve_job_ids(client, job_ids)
         else:

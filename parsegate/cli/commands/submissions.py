@@ -11,6 +11,7 @@ import click
 
 from domain.errors import RequestRejected
 from domain.job.local_only import has_local_only_tag, with_local_only_tag
+from domain.job.non_documents import NON_DOCUMENT_WARNING
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.money import show_quote
 from parsegate.cli.formatting import pluralize
@@ -58,6 +59,8 @@ def plan_submissions(
     shared = {**fields, **mode.fields}
     if given is not Mode.REAL or len(files) > 1:
         shared["documents_only"] = True
+    if "documents_only" in shared and not mode.is_local and not dry_run:
+        _note_non_documents(files)
     if has_local_only_tag(fields.get("tags", ())):
         return [FileSubmission(path, shared) for path in files]
     hashes = [_sha256(path) for path in files]
@@ -66,6 +69,15 @@ def plan_submissions(
         # A repeated --document-id gets no new job, which would have recorded the choice.
         record_choices(client, sorted(set(hashes) - known.kept_local), fields.get("user_id"))
     return _with_own_fields(zip(files, hashes, strict=True), shared, mode, known)
+
+
+def _note_non_documents(files: Sequence[Path]) -> None:
+    from parsegate.cli.parse.inputs import Input
+    from parsegate.cli.tables import printable
+
+    for name in map(str, files):
+        if Input(name, name, name, name).is_non_document():
+            click.echo(printable(f"{name}: {NON_DOCUMENT_WARNING}"), err=True)
 
 
 def _with_own_fields(

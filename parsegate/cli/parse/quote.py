@@ -147,7 +147,7 @@ def _local_lines(tasks: Sequence[Task]) -> Iterator[str]:
     if kept := sum(task.is_kept_local and not task.is_non_document for task in untagged):
         yield f"Quote: {count(kept, 'document')} for which local mode was chosen, at no cost."
     if others := sum(task.is_non_document for task in untagged):
-        yield f"Quote: {count(others, 'file')} of text that is not uploaded, at no cost."
+        yield f"Quote: {count(others, 'non-document file')}, read locally at no cost."
 
 
 def _too_large_for_server(server: Server, tasks: Sequence[Task]) -> dict[Input, str]:

@@ -113,6 +113,7 @@ def test_a_run_that_was_quoted_as_free_buys_nothing_after_a_restart_with_a_key(s
         outcome = site.parse(status=1)
 
     assert "1 parsed" in outcome.output
+    assert outcome.output.count("now uses LlamaParse") == 2
     site.assert_nothing_was_sent()
     assert site.parse().price == 3 * CREDITS
     site.assert_bought(*contents)

@@ -337,3 +337,18 @@ def test_a_choice_that_a_scratch_server_carried_out_is_remembered(site):
     site.command("parse", "in", "-o", "other")
     site.submit("in/a.pdf")
     site.assert_bought(waiting)
+
+
+@pytest.mark.parametrize("purchase", ["one page", "another tenant's"])
+def test_a_choice_holds_although_the_provider_has_seen_the_file(site, purchase):
+    write("in/a.pdf")
+    if purchase == "one page":
+        site.command("parse", "in/a.pdf", "--pages", "1")
+    else:
+        site.post("in/a.pdf", tenant="acme").raise_for_status()
+    site.parse("--mode", "local")
+    before = site.bill
+
+    site.submit("in/a.pdf")
+
+    assert site.bill == before

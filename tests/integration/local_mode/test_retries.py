@@ -229,3 +229,24 @@ def test_a_repeated_ocr_request_follows_the_current_mode(site, first):
         for _ in range(2):
             assert "Parsed on" in request(site.finish_jobs).text
     site.assert_bought(content)
+
+
+def test_a_retry_does_not_upload_a_file_of_submit_that_another_document_has_tagged(site):
+    write("a.pdf")
+    job_id = site.submit("a.pdf")
+    site.cancel(job_id)
+    site.submit("a.pdf", "--tag", "local-only")
+
+    site.command("jobs", "retry", job_id)
+
+    site.assert_nothing_was_sent()
+
+
+def test_a_retry_with_upload_local_refuses_a_file_that_is_no_document(site):
+    Path("prod.env").write_text("PASSWORD=secret\n")
+    job_id = site.submit("prod.env", "--mode", "local")
+    site.finish_jobs()
+
+    refused = site.http.post(f"/v1/documents/{job_id}/retry", json={"upload_local": True})
+
+    assert (refused.status_code, refused.json()["type"]) == (409, "/problems/stays_local")
