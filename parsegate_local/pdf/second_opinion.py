@@ -28,7 +28,7 @@ _MIN_LABELLED_SHARE: Final = 0.7
 _MIN_TITLE_RATIO: Final = 1.6
 """A table's own header is less than this many times the size of its cells."""
 _MIN_COLUMNS: Final = 2
-"""One column of text beside its line numbers is no table."""
+"""One column of text is no table, whether it is in frames or beside its line numbers."""
 _MAX_SHORT_VALUE_CHARACTERS: Final = 5
 _PASSWORD_FIELD: Final = 1 << 13
 
@@ -66,9 +66,9 @@ def _filled(block: LayoutBlock, words: list[Word], line_numbers: Collection[Word
         x = min(own, key=lambda x: _apart(word.centre, own[x].left, own[x].right))
         cells[y][x].append(word)
     _add_missed_labels(cells, row_boxes, area, words)
+    if _count_columns_of_text(cells, line_numbers) < _MIN_COLUMNS:
+        return None
     if line_numbers:
-        if _count_columns_of_text(cells, line_numbers) < _MIN_COLUMNS:
-            return None
         cells = _without_line_numbers(cells, line_numbers)
     filled = divide_rows([list(map(cell_lines, row)) for row in cells if any(row)])
     area = around([word for row in cells for cell in row for word in cell] or [area])
@@ -101,7 +101,7 @@ def _add_missed_labels(cells: list[list[list[Word]]], rows: dict[int, Box], area
 
 
 def _count_columns_of_text(cells: list[list[list[Word]]], line_numbers: Collection[Word]) -> int:
-    """Count the columns that are not mostly line numbers. liteparse may put a stray word among those."""
+    """Count the columns that are neither empty nor mostly line numbers. A stray word may be among those."""
     count = 0
     for column in zip(*cells, strict=True):
         words = [word for cell in column for word in cell]

@@ -133,7 +133,6 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None, *, skips_scans: bo
     if angle:
         evidence.doubts.add(Doubt.TURNED_TEXT)
     if fonts is None:
-        evidence.glyphs = _on_page(glyphs, evidence.page)
         evidence.marks = marks
         evidence.is_ocr_layer = _are_mostly_invisible(glyphs)
         evidence.wrong_share = sum(glyph.text == UNKNOWN for glyph in glyphs) / max(len(glyphs), 1)
