@@ -12,6 +12,7 @@ from parsegate_local.pdf.addresses import must_continue
 from parsegate_local.pdf.layout.lines import Line, is_spaced
 from parsegate_local.pdf.layout.repeated_hyphens import is_split_compound
 from parsegate_local.pdf.layout.words import Word
+from parsegate_local.pdf.output.fractions import find_fractions
 from parsegate_local.pdf.output.line_ends import Joiner, Joint, LineEnd
 from parsegate_local.writing.inline_marks import Marks, Script, marks_to_plain
 
@@ -108,11 +109,17 @@ def _pieces_of(line: Line) -> list[_Piece]:
     pieces: list[_Piece] = []
     last = None
     part_of = {word: part for part in line.parts if len(part.text) > _MAX_MARK_CHARACTERS for word in part.words}
+    fractions = find_fractions(line.words)
+    in_fraction = {word for fraction in fractions for word in fraction}
+    numerators = {fraction[0] for fraction in fractions}
     for word in line.words:
         separator = " " if last is not None and is_spaced(last, word) else ""
+        if word in numerators:
+            separator = _NARROW_SPACE
         if last is not None and last.text.endswith(("http:", "https:")) and word.text.startswith("//"):
             separator = ""  # LaTeX stretches an address there
-        marks = Marks(_script(word, part_of.get(word, line)), word.is_struck)
+        script = "" if word in in_fraction else _script(word, part_of.get(word, line))
+        marks = Marks(script, word.is_struck)
         emphasis = _Emphasis(word.style.is_bold, word.style.is_italic)
         for text in word.written_parts:
             if text:

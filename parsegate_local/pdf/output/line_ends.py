@@ -36,6 +36,7 @@ _FIRST_LETTERS: Final = re.compile(rf"[^\W\d_{UNSPACED}{HANGUL}]+")
 _NUMERALS: Final = frozenset("0123456789,.")
 _SIGN: Final = re.compile(rf"(?:^|[^\d\s] |[(\[{UNSPACED}])[-−–]$")
 """A dash that neither ends a word nor follows a number, and so may be the sign of the next one."""
+_TYPED_DASH: Final = "--"
 _CLOSES_PHRASE: Final = frozenset(",.;:?!")
 _PLAIN_WORD: Final = re.compile(r"“?[\w,.;:?!-]+")
 _OPEN_NAME: Final = re.compile(r"[^\W_]__?$")
@@ -104,6 +105,8 @@ class Joiner:
         if has_two_hyphens(before, after):
             self.has_guessed |= may_be_item(end.line.text)
             return self._joint_for(self.vocabulary.judge_repeated(before[:-1], after[1:]))
+        if before.endswith(_TYPED_DASH):
+            return self._judge_typed_dash(end)
         if len(before) > 1 and before.endswith(HYPHENS):
             return self._judge_hyphen(end)
         # Some programs end every line with a space character, so one after these signs says nothing.
@@ -160,6 +163,13 @@ class Joiner:
         if verdict is Continuation.NO and may_be_cut and end.before[-1].isalnum() and end.after[0].islower():
             return self._guess(Joint.SPACE)
         return Joint.NOTHING if verdict is Continuation.YES else Joint.SPACE
+
+    def _judge_typed_dash(self, end: LineEnd) -> Joint:
+        """A dash has a space on both sides or on neither. The file may show that it begins an option, like "--all"."""
+        if end.before.strip("-"):
+            return Joint.NOTHING
+        lacks_space = end.is_full and not end.line.ends_with_space and self.habits.would_have_space(end.line)
+        return Joint.NOTHING if lacks_space else Joint.SPACE
 
     def _judge_hyphen(self, end: LineEnd) -> Joint:
         if end.before.endswith("_-"):

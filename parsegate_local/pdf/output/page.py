@@ -20,6 +20,7 @@ from parsegate_local.pdf.layout.paragraphs import list_marker
 from parsegate_local.pdf.output.inline import RunningText
 from parsegate_local.pdf.output.line_ends import Joiner
 from parsegate_local.pdf.output.lists import Entry, Lists
+from parsegate_local.pdf.output.signed_amounts import with_signed_amounts
 from parsegate_local.writing import markdown_writer
 from parsegate_local.writing.inline_marks import Marks, marks_to_plain
 
@@ -50,7 +51,7 @@ def write_page(
 ) -> ParsedPage:
     """Write the parts, and after them `notes`: plain texts that have no place on the page."""
     lists = Lists()
-    written = [_write(part, joiner, lists) for part in parts]
+    written = [_write(part, joiner, lists) for part in with_signed_amounts(parts)]
     written += (_note(text, lists) for text in notes)
     items: list[dict[str, Any]] = []
     for is_list, group in groupby(written, key=lambda block: block.entry is not None):
