@@ -20,6 +20,7 @@ from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.drawn_signs import with_drawn_signs
 from parsegate_local.pdf.layout.grids import Grid, find_grids
 from parsegate_local.pdf.layout.headings.outline import Outline
+from parsegate_local.pdf.layout.line_numbers import continued_numbers
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.numbered_margins import find_margin_numbers
 from parsegate_local.pdf.layout.rough_words import steady_words
@@ -195,6 +196,12 @@ def compare_pages(drafts: Mapping[int, Draft]) -> None:
     proofs = {number: (draft.words, draft.arrangement.line_numbers.proofs) for number, draft in typeset.items()}
     for number, line_numbers in find_margin_numbers(proofs).items():
         typeset[number].set_line_numbers(line_numbers)
+    for number, draft in sorted(typeset.items()):
+        if number - 1 not in typeset:
+            continue
+        previous = typeset[number - 1].arrangement.line_numbers
+        if continued := continued_numbers(draft.arrangement.line_numbers, previous):
+            draft.set_line_numbers([*draft.line_numbers, *continued])
     lines = {number: (draft.page, draft.arrangement.lines) for number, draft in typeset.items()}
     for number, body in find_bodies(lines).items():
         typeset[number].set_body(body)

@@ -62,6 +62,8 @@ _MAX_UNEVEN_PITCH_EM: Final = 0.2
 """The numbers on ruled paper are evenly spaced, apart from rounding."""
 _MIN_RULED_LINES: Final = 10
 """A shorter, evenly spaced stack may be a list."""
+_MIN_TYPED_LINES: Final = 10
+"""A page of a transcript or a listing has more, and most typewritten lists have fewer."""
 _MIN_EMPTY_ROWS: Final = 2
 """Ruled paper numbers its empty lines too. A single one may be a gap in a list."""
 _MAX_ROWS_PER_NUMBER: Final = 1.3
@@ -105,11 +107,13 @@ class LineNumbers:
     Args:
         left_out: the numbers that are not part of its text, with or without proof.
         doubts: about the numbers for which the proof is lacking.
+        typed: each stack beside monospaced rows, whether it is left out or not.
     """
 
     left_out: set[Word] = field(default_factory=set)
     proofs: list[Proof] = field(default_factory=list)
     doubts: set[Doubt] = field(default_factory=set)
+    typed: list[list[Word]] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,6 +151,19 @@ class _Stack:
     def is_monospaced(self) -> bool:
         """Whether most of its rows are, as in a listing or a transcript."""
         return 2 * sum(line.is_monospaced for line in self.beside) > len(self.beside)
+
+    @property
+    def numbers_a_typed_page(self) -> bool:
+        """Whether it counts many monospaced rows from 1, or is in other type, as beside a typeset listing.
+
+        Any other typewritten column may be one of flats or parts.
+        """
+        if not self.is_monospaced or self.may_be_years:
+            return False
+        is_long = len(self.numbers) >= _MIN_TYPED_LINES
+        is_smaller = median(line.size for line in self.beside) - self.numbers[0].size >= MAX_SIZE_CHANGE_PT
+        has_own_font = not any(number.is_monospaced for number in self.numbers)
+        return is_smaller or (int(self.numbers[0].text) == 1 and (is_long or has_own_font))
 
     @property
     def may_be_years(self) -> bool:
@@ -195,12 +212,12 @@ def find_line_numbers(lines: list[Line], known: Collection[Word]) -> LineNumbers
         found.left_out.update(stack.words)
     lines = without_words(lines, found.left_out)
     for stack in _counting_stacks([line for line in lines if is_number(line.text)], lines):
+        if stack.is_monospaced:
+            found.typed.append(stack.words)
         if stack.interrupts_prose:
             found.proofs.append(stack.as_proof())
             found.left_out.update(stack.words)
-        elif all(word in known for word in stack.words):
-            continue
-        elif stack.is_monospaced and not stack.may_be_years:
+        elif stack.numbers_a_typed_page or all(word in known for word in stack.words):
             found.left_out.update(stack.words)
         elif stack.is_ruled:
             found.left_out.update(stack.words)
@@ -209,6 +226,13 @@ def find_line_numbers(lines: list[Line], known: Collection[Word]) -> LineNumbers
             found.doubts.add(Doubt.NUMBERS_IN_TEXT)
     found.left_out.update(known)
     return found
+
+
+def continued_numbers(page: LineNumbers, previous: LineNumbers) -> list[Word]:
+    """Return the typewritten numbers of a page that go on counting the lines of the previous page."""
+    counted = [stack for stack in previous.typed if previous.left_out.issuperset(stack)]
+    next_numbers = {int(stack[-1].text) + 1 for stack in counted}
+    return [word for stack in page.typed if int(stack[0].text) in next_numbers for word in stack]
 
 
 def without_words(lines: list[Line], unwanted: set[Word]) -> list[Line]:

@@ -7,7 +7,7 @@ import pytest
 
 from domain.result.page_warnings import may_be_wrong
 from tests.support.samples.drawn_pages import LEASE, RENT, kept, lines, paragraph, pdf, reasons, text
-from tests.support.samples.local_parsing import one_page
+from tests.support.samples.local_parsing import one_page, parse
 
 LEFT_OUT = may_be_wrong("a column of numbers beside its text was taken for line numbers, and left out.")
 IN_TEXT = may_be_wrong("its text includes numbers that may only count its lines.")
@@ -161,6 +161,33 @@ def test_short_rows_lose_their_line_numbers_if_two_end_within_a_word():
 
 def test_monospaced_rows_lose_their_line_numbers():
     assert words_of(apart(range(1, 13), EVENTS, font="M")) == " ".join(EVENTS)
+
+
+@pytest.mark.parametrize("numbers", [range(101, 106), range(1, 6), range(201, 213), range(10, 130, 10)])
+def test_any_other_typewritten_column_stays(numbers):
+    rows = EVENTS[: len(numbers)]
+    expected = " ".join(f"{number} {row}" for number, row in zip(numbers, rows, strict=True))
+    assert words_of(apart(numbers, rows, font="M")) == expected
+
+
+@pytest.mark.parametrize(("first", "style"), [(1, {"font": "T"}), (41, {"font": "M", "size": 7})])
+def test_a_short_listing_loses_numbers_in_another_type(first, style):
+    numbers = lines(40, 200, map(str, range(first, first + 5)), **style)
+    assert words_of(numbers + lines(90, 200, EVENTS[:5], font="M")) == " ".join(EVENTS[:5])
+
+
+@pytest.mark.parametrize(
+    ("counts", "has_numbers"),
+    [
+        ([range(1, 13), range(13, 25), range(25, 29)], [False, False, False]),
+        ([range(1, 13), range(101, 113)], [False, True]),
+        ([range(101, 113), range(113, 125)], [True, True]),
+    ],
+    ids=["a listing", "flats after a listing", "flats on two pages"],
+)
+def test_typewritten_numbers_are_left_out_if_they_continue_line_numbers(counts, has_numbers):
+    content = pdf(*(apart(numbers, EVENTS[: len(numbers)], font="M") for numbers in counts))
+    assert [bool(re.search(r"\d", page.text)) for page in parse(content, "a.pdf").pages] == has_numbers
 
 
 def test_monospaced_rows_keep_their_years():
