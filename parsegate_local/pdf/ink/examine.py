@@ -34,6 +34,7 @@ from parsegate_local.pdf.ink.picture import (
 from parsegate_local.pdf.ink.repeats import restore_repeats
 from parsegate_local.pdf.ink.stamps import Artwork
 from parsegate_local.pdf.ink.substitutes import reset_substitute_fonts
+from parsegate_local.pdf.ink.symbols import decode_unchecked
 from parsegate_local.pdf.ink.tags import read_heading_tags
 from parsegate_local.pdf.ink.underlined_signs import restore_signs
 from parsegate_local.pdf.ink.visibility import visible_text
@@ -133,6 +134,7 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None, *, skips_scans: bo
     if angle:
         evidence.doubts.add(Doubt.TURNED_TEXT)
     if fonts is None:
+        decode_unchecked(evidence.glyphs)
         evidence.marks = marks
         evidence.is_ocr_layer = _are_mostly_invisible(glyphs)
         evidence.wrong_share = sum(glyph.text == UNKNOWN for glyph in glyphs) / max(len(glyphs), 1)
@@ -185,10 +187,17 @@ def _compare_with_picture(
         _read_margins(evidence, picture)
     if not text.glyphs and not watermark.objects and all(mark.kind is Kind.RECTANGLE for mark in marks):
         evidence.is_blank = contrast(picture.backdrop) == contrast(picture.text_ink) == 0
-    if not text.is_ocr_layer and (wrong := fonts.find_wrong(text.glyphs, picture)):
+    _check_characters(evidence, picture, fonts)
+
+
+def _check_characters(evidence: Evidence, picture: PagePicture, fonts: FontChecker) -> None:
+    """Correct the glyphs that show another text than they claim, or else add a doubt."""
+    glyphs = evidence.glyphs
+    if not evidence.is_ocr_layer and (wrong := fonts.find_wrong(glyphs, picture)):
         evidence.doubts.add(Doubt.WRONG_CHARACTERS)
-        evidence.wrong_share = len(wrong) / len(text.glyphs)
-    if any(map(_REPLACEMENT_TEXT.search, {glyph.text for glyph in text.glyphs})):
+        evidence.wrong_share = len(wrong) / len(glyphs)
+    decode_unchecked([glyph for glyph in glyphs if glyph.style.angle])
+    if any(map(_REPLACEMENT_TEXT.search, {glyph.text for glyph in glyphs})):
         evidence.doubts.add(Doubt.WRONG_CHARACTERS)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import unicodedata
 from collections import defaultdict
 from collections.abc import Sequence
 from ctypes import c_float, cast
@@ -22,6 +23,11 @@ UNKNOWN: Final = "\ufffd"
 _SOFT_HYPHEN: Final = 0xAD
 _LINE_END_HYPHEN: Final = {2: "-", 0xFFFE: "-", _SOFT_HYPHEN: "-"}
 """PDFium's marks for a hyphen at the end of a line. A soft hyphen that is not printed has no ink, and is dropped."""
+_SINGLE_SIGNS: Final = {
+    **dict.fromkeys(("-\u2010", "\u2010-", "-\u2010\u2011"), "-"),
+    **{unicodedata.normalize("NFKC", fraction): fraction for fraction in "¼½¾⅓⅔⅛⅜⅝⅞"},
+}
+"""macOS names every character that a font's hyphen stands for. A fraction that is spelled out would join its number."""
 _INVISIBLE_MODES: Final = {pdfium_c.FPDF_TEXTRENDERMODE_INVISIBLE, pdfium_c.FPDF_TEXTRENDERMODE_CLIP}
 _MIN_INK_EM: Final = 0.02
 """A space has no outline. One that is as thick as a hairline is a sign that its font names wrongly."""
@@ -158,10 +164,14 @@ def _is_same_shape(glyph: Glyph, left: float, baseline: float) -> bool:
 
 
 def _tidy_long_texts(glyphs: list[Glyph]) -> None:
-    """Join the halves of a character beyond U+FFFF, and drop the space that some fonts attach to a sign."""
+    """Give each glyph that claims several characters the text that it shows.
+
+    This joins the halves of a character beyond U+FFFF, and drops the space that some fonts attach to a sign.
+    """
     for glyph in glyphs:
         if len(glyph.text) > 1:
             glyph.text = glyph.text.encode("utf-16", "surrogatepass").decode("utf-16", "replace").strip() or " "
+            glyph.text = _SINGLE_SIGNS.get(glyph.text, glyph.text)
 
 
 def _shown_points(

@@ -17,7 +17,17 @@ from parsegate_local.pdf.dictionary import is_word
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph
 from parsegate_local.pdf.ink.outlines import outline_shape
 from parsegate_local.pdf.ink.picture import PagePicture
-from parsegate_local.pdf.ink.shapes import LATIN, LIGATURES, Shape, known_shapes, shape_of, shapes_of
+from parsegate_local.pdf.ink.shapes import (
+    LATIN,
+    LIGATURES,
+    T_LIGATURES,
+    Shape,
+    known_shapes,
+    shape_of,
+    shapes_of,
+    symbol_key,
+)
+from parsegate_local.pdf.ink.symbols import SIGNS, is_symbol
 from parsegate_local.pdf.style import Font, Style
 
 _MATCH: Final = 0.1
@@ -43,9 +53,11 @@ _STEP_OFFSET: Final = 0.37
 _MAX_OVERLAP_EM: Final = 0.03
 """A neighbour that reaches further into a glyph's box changes its shape."""
 _MIN_ASCENDER_EM: Final = 0.62
-"""Every ligature begins with an "f", which is taller than this. A bold "m" resembles "ffi", but is shorter."""
+"""A ligature that begins with an "f" is taller than this. A bold "m" resembles "ffi", but is shorter."""
 _MAX_WORD_LETTERS: Final = 20
 """Bounds the search for a word's ends in text without spaces."""
+_MIN_WORD_GAP_EM: Final = 0.2
+"""Kerning is less, and a space is mostly more."""
 _MAX_CONTEXTS: Final = 10
 """Words enough to choose a ligature."""
 _BULLET_ASPECTS: Final = (0.6, 1.6)
@@ -69,7 +81,7 @@ class FontChecker:
     _passed: set[_Key] = field(default_factory=set)
 
     def find_wrong(self, glyphs: list[Glyph], picture: PagePicture) -> list[Glyph]:
-        """Return the glyphs that may not be what they claim. Bullets and ligatures get the text that they show."""
+        """Return the glyphs that may not be what they claim. Bullets, symbols and ligatures get their true text."""
         matches: Counter[Font] = Counter()
         unmatched = []
         for (font, key), indexes in _kinds(glyphs).items():
@@ -91,8 +103,10 @@ class FontChecker:
             is_in_word = any(_is_in_word(glyphs, index) for index in indexes)
             if not is_in_word and _is_bullet(samples[0].text, shapes, is_text_font=is_text_font):
                 _correct(samples, "•")
-            elif is_text_font and _is_ligature(samples[0].text, shapes):
-                _correct(samples, _likeliest_ligature(glyphs, indexes, shapes))
+            elif _is_sign_of_symbol(samples[0], shapes):
+                _correct(samples, SIGNS[samples[0].text])
+            elif is_text_font and (ligatures := _possible_ligatures(glyphs, indexes, shapes)):
+                _correct(samples, _likeliest_ligature(ligatures, glyphs, indexes, shapes))
                 wrong += samples
             elif _is_plausible(samples[0], shapes, is_text_font=is_text_font):
                 self._remember(key)
@@ -156,6 +170,8 @@ def _unmatched_shapes(glyphs: list[Glyph], indexes: list[int], picture: PagePict
                 return None
             if clear:
                 shapes.append(shape)
+    if _is_t_ligature(glyphs, indexes, shapes):
+        return shapes  # The font may have the claimed character too, in the same size.
     if alone := outline_shape(glyphs[indexes[0]]):
         if _is_within(_MATCH, alone, text):
             return None
@@ -201,14 +217,54 @@ def _is_bullet(text: str, shapes: list[Shape], *, is_text_font: bool) -> bool:
     return shapes[0].is_solid and narrowest < shapes[0].aspect < widest and shapes[0].top > _MIN_BULLET_TOP_EM
 
 
-def _is_ligature(text: str, shapes: list[Shape]) -> bool:
+def _is_sign_of_symbol(glyph: Glyph, shapes: list[Shape]) -> bool:
+    """Whether a private character looks like the sign that Symbol has for it. Some programs rename that font."""
+    if glyph.text not in SIGNS:
+        return False
+    return _distance(shapes, symbol_key(glyph.text)) < (_MAX_DISTANCE if is_symbol(glyph.style.font) else _MATCH)
+
+
+def _possible_ligatures(glyphs: list[Glyph], indexes: list[int], shapes: list[Shape]) -> tuple[str, ...]:
+    """Return the ligatures that a glyph may be. There are none unless one fits it clearly better than its claim."""
+    if _is_t_ligature(glyphs, indexes, shapes):
+        return (*LIGATURES, *T_LIGATURES)
+    return LIGATURES if _is_f_ligature(glyphs[indexes[0]].text, shapes) else ()
+
+
+def _is_t_ligature(glyphs: list[Glyph], indexes: list[int], shapes: list[Shape]) -> bool:
+    """Only a glyph that is out of place within a word counts, because an "n", a "u" or an "H" resembles "tt"."""
+    text = glyphs[indexes[0]].text
+    if (text.isascii() and text.islower()) or not any(_follows_small_letter(glyphs, index) for index in indexes):
+        return False
+    nearest = min(_distance(shapes, ligature) for ligature in T_LIGATURES)
+    claimed = _distance(shapes, text)
+    return nearest < _MATCH < claimed or (nearest < _ROUGH_MATCH and claimed - nearest > _LIGATURE_LEAD)
+
+
+def _follows_small_letter(glyphs: list[Glyph], index: int) -> bool:
+    return not _begins_word(glyphs, index) and glyphs[index - 1].text.islower()
+
+
+def _begins_word(glyphs: list[Glyph], index: int) -> bool:
+    """PDFium reports no space where the font gives it another character, so the gap counts too."""
+    glyph = glyphs[index]
+    if index == 0 or glyph.follows_space:
+        return True
+    last = glyphs[index - 1]
+    end = max(last.end, last.right)  # A ligature may get the room of the single letter that it claims to be.
+    return glyph.start - end > _MIN_WORD_GAP_EM * glyph.style.size
+
+
+def _is_f_ligature(text: str, shapes: list[Shape]) -> bool:
     if all(shape.top < _MIN_ASCENDER_EM for shape in shapes):
         return False
     nearest = min(_distance(shapes, ligature) for ligature in LIGATURES)
     return not text.isdigit() and nearest < _ROUGH_MATCH and _distance(shapes, text) - nearest > _LIGATURE_LEAD
 
 
-def _likeliest_ligature(glyphs: list[Glyph], indexes: list[int], shapes: list[Shape]) -> str:
+def _likeliest_ligature(
+    ligatures: tuple[str, ...], glyphs: list[Glyph], indexes: list[int], shapes: list[Shape]
+) -> str:
     """They look much alike, so take the one that makes the most English words, or else keep the claim."""
     contexts = [_letters_around(glyphs, index) for index in indexes[:_MAX_CONTEXTS]]
 
@@ -216,16 +272,16 @@ def _likeliest_ligature(glyphs: list[Glyph], indexes: list[int], shapes: list[Sh
         words = sum(is_word(before + ligature + after, "en") for before, after in contexts)
         return -words, _distance(shapes, ligature)
 
-    best = min(LIGATURES, key=rank)
+    best = min(ligatures, key=rank)
     makes_words = rank(best)[0] < 0
     return best if makes_words else glyphs[indexes[0]].text
 
 
 def _letters_around(glyphs: list[Glyph], index: int) -> tuple[str, str]:
     first = last = index
-    while first > max(index - _MAX_WORD_LETTERS, 0) and not glyphs[first].follows_space:
+    while first > max(index - _MAX_WORD_LETTERS, 0) and not _begins_word(glyphs, first):
         first -= 1
-    while last + 1 < min(index + _MAX_WORD_LETTERS, len(glyphs)) and not glyphs[last + 1].follows_space:
+    while last + 1 < min(index + _MAX_WORD_LETTERS, len(glyphs)) and not _begins_word(glyphs, last + 1):
         last += 1
     before = "".join(glyph.text for glyph in glyphs[first:index] if glyph.text.isalpha())
     after = "".join(glyph.text for glyph in glyphs[index + 1 : last + 1] if glyph.text.isalpha())

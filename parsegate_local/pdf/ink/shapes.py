@@ -17,7 +17,10 @@ from parsegate_local.pdf.ink.picture import above, levels
 KNOWN_SHAPES_FILE: Final = Path(__file__).with_name("known_shapes.tsv")
 """A line for each character, with a field for each font: the ink in hexadecimal, the top, the bottom and the aspect."""
 LIGATURES: Final = ("fi", "fl", "ff", "ffi", "ffl")
+T_LIGATURES: Final = ("tt", "ti", "tti", "ft", "tf")
+"""Calibri has these too. Unicode has no characters for them, so macOS gives each the code of some letter or sign."""
 LATIN: Final = frozenset(bytes(range(0x21, 0x100)).decode("cp1252", "ignore")) - set("\x7f\xa0\xad")
+_SYMBOL: Final = "Symbol "
 _SIDE: Final = 16
 """In bits. Enough to tell letters apart, and too few to tell typefaces apart."""
 _MIN_SIDE_EM: Final = 0.3
@@ -146,8 +149,14 @@ def shapes_of(text: str) -> list[Shape]:
 
 @cache
 def known_shapes() -> list[Shape]:
-    """Return the shapes of every character in the standard fonts."""
-    return [shape for text in _stored_shapes() for shape in shapes_of(text)]
+    """Return the shapes of the usual characters and ligatures in the standard fonts."""
+    usual = (text for text in _stored_shapes() if text not in T_LIGATURES and not text.startswith(_SYMBOL))
+    return [shape for text in usual for shape in shapes_of(text)]
+
+
+def symbol_key(private: str) -> str:
+    """Return the text under which the shape of a private character of the font Symbol is stored."""
+    return f"{_SYMBOL}{ord(private):X}"
 
 
 @cache

@@ -12,7 +12,8 @@ from typing import Final
 import pypdfium2 as pdfium
 from PIL import ImageChops
 
-from parsegate_local.pdf.ink.shapes import KNOWN_SHAPES_FILE, LATIN, LIGATURES, Shape, shape_of
+from parsegate_local.pdf.ink.shapes import KNOWN_SHAPES_FILE, LATIN, LIGATURES, T_LIGATURES, Shape, shape_of, symbol_key
+from parsegate_local.pdf.ink.symbols import SIGNS
 
 _TEXT_FONTS: Final = (
     "Times-Roman",
@@ -28,6 +29,7 @@ _TEXT_FONTS: Final = (
 _SYMBOLS: Final = dict(
     zip("αβγδεφηκλμπθρστωχψΔΩΣΠ−≤≥≠≈∞→←√", b"abgdefhklmpqrstwcyDWSP-\xa3\xb3\xb9\xbb\xa5\xae\xac\xd6", strict=True)
 )
+_SYMBOLS.update({symbol_key(private): ord(private) & 0xFF for private in SIGNS})
 _DINGBATS: Final = dict(zip("✓✔✗✘❏❑●■◆★➢", b"3478oqlnuH\xe2", strict=True))
 _EM_PX: Final = 32
 _CELL_PX: Final = 48
@@ -71,6 +73,6 @@ def _draw(samples: list[tuple[str, bytes]]) -> Iterator[Shape]:
 
 if __name__ == "__main__":
     with KNOWN_SHAPES_FILE.open("w", encoding="utf-8") as file:
-        for known in (*sorted(LATIN), *LIGATURES, *_SYMBOLS, *_DINGBATS):
+        for known in (*sorted(LATIN), *LIGATURES, *T_LIGATURES, *_SYMBOLS, *_DINGBATS):
             shapes = (f"{shape.ink:x} {shape.top} {shape.bottom} {shape.aspect:.4f}" for shape in draw_shapes(known))
             print(known, *shapes, sep="\t", file=file)
