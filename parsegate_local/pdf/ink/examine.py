@@ -19,6 +19,7 @@ from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.ink import bulk
 from parsegate_local.pdf.ink.annotations import flatten, has_annotations
 from parsegate_local.pdf.ink.blank_objects import mark_unlisted_spaces
+from parsegate_local.pdf.ink.copies import find_copies, without_copies
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph, read_glyphs
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.marks import MAX_MARKS, MIN_SCAN_SHARE, Kind, Mark, PageObjects, image_share, page_objects
@@ -134,6 +135,7 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None, *, skips_scans: bo
     if angle:
         evidence.doubts.add(Doubt.TURNED_TEXT)
     if fonts is None:
+        evidence.glyphs = _on_page(without_copies(glyphs, find_copies(glyphs)), evidence.page)
         decode_unchecked(evidence.glyphs)
         evidence.marks = marks
         evidence.is_ocr_layer = _are_mostly_invisible(glyphs)
@@ -165,11 +167,13 @@ def _compare_with_picture(
     if watermark.objects:
         glyphs = [glyph for glyph in glyphs if glyph.source not in watermark.objects]
         text_objects = [handle for handle in text_objects if handle not in watermark.objects]
+    copies = find_copies(glyphs)
+    glyphs = without_copies(glyphs, copies)
     others = [mark for mark in marks if mark.source not in watermark.objects]
     figures = {mark for mark in others if _is_figure(mark, glyphs, evidence.page)}
     has_graphics = bool(objects.drawings or watermark.objects) or pdfium_c.FPDFPage_GetAnnotCount(page) > 0
     with left_out([mark.source for mark in figures]):
-        picture = PagePicture(page, text_objects, text_size, has_graphics=has_graphics)
+        picture = PagePicture(page, text_objects, text_size, has_graphics=has_graphics, copies=copies)
         if watermark.objects and picture.clear_backdrop_of(watermark.objects):
             evidence.watermark = watermark.text
             evidence.background = [] if watermark.text else [mark for mark in marks if mark.source in watermark.objects]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import closing, contextmanager
 from functools import cache, cached_property
 from math import ceil, sqrt
@@ -44,12 +44,19 @@ class PagePicture:
     """
 
     def __init__(
-        self, page: pdfium.PdfPage, text_objects: Collection[int], text_size: float, *, has_graphics: bool
+        self,
+        page: pdfium.PdfPage,
+        text_objects: Collection[int],
+        text_size: float,
+        *,
+        has_graphics: bool,
+        copies: Mapping[int, int],
     ) -> None:
         width, height = page.get_size()
         wanted = min(max(_PIXELS_PER_EM / text_size, _MIN_SCALE), _MAX_SCALE)
         self._page = page
         self._text_objects = text_objects
+        self._copies = copies
         self.scale = min(wanted, sqrt(_MAX_PIXELS / (width * height)), _MAX_SIDE_PX / max(width, height))
         self._whole = self._draw()
         self._across = self._whole.width / width
@@ -77,8 +84,9 @@ class PagePicture:
         return levels(ImageChops.difference(with_watermark, self.backdrop))[1] > MAX_UNSEEN_CONTRAST
 
     def ink_of(self, text_objects: Collection[int]) -> Image.Image:
-        """Return how much just these objects change each pixel."""
-        return ImageChops.difference(self._whole, self._draw(without=text_objects))
+        """Return how much just these objects change each pixel, together with their copies."""
+        copies = [copy for copy, original in self._copies.items() if original in text_objects]
+        return ImageChops.difference(self._whole, self._draw(without=[*text_objects, *copies]))
 
     def pixels(self, box: Box) -> Pixels:
         """Return the pixels that a box touches. They may lie outside the picture."""
