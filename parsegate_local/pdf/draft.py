@@ -14,6 +14,7 @@ from parsegate_local.pdf.doubts import LINE_NUMBER_DOUBTS, Doubt
 from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.ink.examine import Evidence
 from parsegate_local.pdf.ink.glyphs import Glyph
+from parsegate_local.pdf.ink.typed_notes import NoteLine
 from parsegate_local.pdf.layout import right_to_left
 from parsegate_local.pdf.layout.arrange import Arrangement, arrange
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
@@ -22,6 +23,7 @@ from parsegate_local.pdf.layout.grids import Grid, find_grids
 from parsegate_local.pdf.layout.headings.outline import Outline
 from parsegate_local.pdf.layout.line_numbers import continued_numbers
 from parsegate_local.pdf.layout.lines import Line
+from parsegate_local.pdf.layout.note_words import note_texts, note_words
 from parsegate_local.pdf.layout.numbered_margins import find_margin_numbers
 from parsegate_local.pdf.layout.rough_words import steady_words
 from parsegate_local.pdf.layout.running import find_bodies
@@ -169,6 +171,7 @@ def draft_page(evidence: Evidence, bookmarks: Sequence[Bookmark] = ()) -> Draft:
         draft.doubts.add(Doubt.TURNED_TEXT)
     if right_to_left_count > _MAX_RIGHT_TO_LEFT_SHARE * len(glyphs):
         draft.notes.append(right_to_left.read_lines(glyphs))
+        draft.notes += note_texts(evidence.typed_notes)
         return draft
 
     upright = [glyph for glyph in glyphs if not glyph.style.angle]
@@ -178,6 +181,7 @@ def draft_page(evidence: Evidence, bookmarks: Sequence[Bookmark] = ()) -> Draft:
     draft.words, has_stray_stroke = with_drawn_signs(draft.words, evidence.marks)
     if has_stray_stroke:
         draft.doubts.add(Doubt.UNCLEAR_TEXT)
+    _add_typed_notes(draft, evidence.typed_notes)
     draft.grids = find_grids(evidence.marks, draft.words)
     if not all(grid.is_verified for grid in draft.grids):
         draft.doubts.add(Doubt.TABLE)
@@ -223,6 +227,15 @@ def _add_words(draft: Draft, upright: list[Glyph], evidence: Evidence) -> None:
         draft.doubts.add(Doubt.SPACING)
     if _has_ruby(draft.words):
         draft.doubts.add(Doubt.READING_ORDER)
+
+
+def _add_typed_notes(draft: Draft, lines: list[NoteLine]) -> None:
+    """Add the words of notes. Text that reads from right to left cannot be arranged, and follows the page's own."""
+    turned = [line for line in lines if _RIGHT_TO_LEFT.search(line.text)]
+    draft.notes += note_texts(turned)
+    if upright := [line for line in lines if line not in turned]:
+        last_order = max((word.order for word in draft.words), default=0)
+        draft.words += note_words(upright, last_order + 1)
 
 
 def _has_ruby(words: list[Word]) -> bool:

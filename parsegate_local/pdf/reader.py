@@ -34,6 +34,7 @@ from parsegate_local.pdf.ink.figures import has_large_picture
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.layout.blocks import Table
 from parsegate_local.pdf.layout.headings.outline import Outline
+from parsegate_local.pdf.layout.note_words import note_texts
 from parsegate_local.pdf.ocr.pages import MAX_BLANK_INK, ScannedPages, Unreadable
 from parsegate_local.pdf.ocr.render import render_page
 from parsegate_local.pdf.output.hyphens import Vocabulary
@@ -156,7 +157,9 @@ class PageReader:
         if has_large_picture(evidence):
             self._pages_with_pictures.add(number)
         if evidence.wrong_share > _MAX_WRONG_SHARE:
-            return self._read_garbled(source, number)
+            draft = self._read_garbled(source, number)
+            draft.notes += note_texts(evidence.typed_notes)
+            return draft
         draft = draft_page(evidence, source.bookmarks[number])
         is_form = evidence.has_annotations and source.has_form
         is_stamped = is_stamped_scan(evidence)

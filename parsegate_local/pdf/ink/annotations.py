@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 from itertools import repeat
 from typing import Any, Final
@@ -15,6 +15,7 @@ from parsegate_local.pdf.document import Document
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink import bulk
 from parsegate_local.pdf.ink.glyphs import to_viewport
+from parsegate_local.pdf.ink.typed_notes import TypedNote, take_typed_notes
 from parsegate_local.pdf.style import Colour
 
 _PASSIVE: Final = {pdfium_c.FPDF_ANNOT_LINK, pdfium_c.FPDF_ANNOT_POPUP}
@@ -43,9 +44,11 @@ class Annotations:
     Args:
         hidden: the indexes of the annotations that a viewer does not show.
         has_undrawn: a viewer may show one that is not drawn. A field without an appearance does not count.
+        typed: the notes that a viewer draws itself, if they can be seen.
     """
 
     hidden: set[int] = field(default_factory=set)
+    typed: list[TypedNote] = field(default_factory=list)
     has_undrawn: bool = False
 
 
@@ -96,8 +99,11 @@ def _annotations(page: pdfium.PdfPage) -> Iterator[Any]:
 
 
 def _has_comment(annotation: Any) -> bool:
-    lengths = (pdfium_c.FPDFAnnot_GetStringValue(annotation, key, None, 0) for key in (b"Contents", b"RC"))
-    return any(length > _EMPTY_STRING_BYTES for length in lengths)
+    return _has_text(annotation, b"Contents") or _has_text(annotation, b"RC")
+
+
+def _has_text(annotation: Any, key: bytes) -> bool:
+    return bool(pdfium_c.FPDFAnnot_GetStringValue(annotation, key, None, 0) > _EMPTY_STRING_BYTES)
 
 
 def _is_plain_markup(annotation: Any) -> bool:
@@ -123,7 +129,8 @@ def flatten(document: Document, number: int, page: pdfium.PdfPage) -> Annotation
     The file does not change.
     """
     # This comes before rendering, after which a generated appearance looks like a stored one.
-    found = Annotations(has_undrawn=any(map(_is_typed_without_appearance, _annotations(page))))
+    found = Annotations()
+    _take_typed_text(page, found)
     # Flattening drops an annotation that has no appearance. Rendering makes PDFium generate those that it can.
     page.render(scale=1 / max(page.get_size())).close()
     has_shown = False
@@ -160,6 +167,23 @@ def flatten(document: Document, number: int, page: pdfium.PdfPage) -> Annotation
             else:
                 found.has_undrawn = True
     return found
+
+
+def _take_typed_text(page: pdfium.PdfPage, found: Annotations) -> None:
+    """Move the text of the notes that have no appearance from the page to `found`."""
+    with ExitStack() as stack:
+        notes = []
+        for index, annotation in enumerate(_annotations(page)):
+            if not _is_typed_without_appearance(annotation):
+                continue
+            if _has_text(annotation, b"Contents") and not _is_invisible_note(annotation):
+                notes.append(pdfium_c.FPDFPage_GetAnnot(page, index))
+                stack.callback(pdfium_c.FPDFPage_CloseAnnot, notes[-1])
+            else:
+                found.has_undrawn = True
+        if notes:
+            found.typed, has_unclear = take_typed_notes(page, notes)
+            found.has_undrawn |= has_unclear
 
 
 def _is_typed_without_appearance(annotation: Any) -> bool:

@@ -20,7 +20,7 @@ from parsegate_local.pdf.ink import bulk
 from parsegate_local.pdf.ink.annotations import flatten, has_annotations
 from parsegate_local.pdf.ink.blank_objects import mark_unlisted_spaces
 from parsegate_local.pdf.ink.copies import find_copies, without_copies
-from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph, read_glyphs
+from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph, read_glyphs, to_viewport
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.marks import MAX_MARKS, MIN_SCAN_SHARE, Kind, Mark, PageObjects, image_share, page_objects
 from parsegate_local.pdf.ink.picture import (
@@ -37,6 +37,7 @@ from parsegate_local.pdf.ink.stamps import Artwork
 from parsegate_local.pdf.ink.substitutes import reset_substitute_fonts
 from parsegate_local.pdf.ink.symbols import decode_unchecked
 from parsegate_local.pdf.ink.tags import read_heading_tags
+from parsegate_local.pdf.ink.typed_notes import NoteLine
 from parsegate_local.pdf.ink.underlined_signs import restore_signs
 from parsegate_local.pdf.ink.visibility import visible_text
 from parsegate_local.pdf.ink.watermarks import centre_of, find_watermark, is_pale, margin_artwork, read_pale
@@ -66,6 +67,7 @@ class Evidence:
         dark_artwork: pictures of what may be logos or stamps in the margins.
         wrong_share: the share of the glyphs that may not be the characters that they claim to be.
         hidden_annotations: the indexes of those that a viewer does not show.
+        typed_notes: the lines of those that can be seen, and that are not in `glyphs`.
         colours, heading_tags: by the `source` of the glyphs.
     """
 
@@ -80,6 +82,7 @@ class Evidence:
     wrong_share: float = 0.0
     has_annotations: bool = False
     hidden_annotations: set[int] = field(default_factory=set)
+    typed_notes: list[NoteLine] = field(default_factory=list)
     has_too_many_marks: bool = False
     is_ocr_layer: bool = False
     is_blank: bool = False
@@ -105,6 +108,7 @@ def examine_page(document: Document, number: int, fonts: FontChecker | None, *, 
             annotations = flatten(document, number, page)
         with document.load_page(number) as page:
             evidence = _examine(page, fonts, skips_scans=skips_scans)
+            evidence.typed_notes = [line for note in annotations.typed for line in note.lines(to_viewport(page))]
     evidence.has_annotations = True
     evidence.hidden_annotations = annotations.hidden
     if annotations.has_undrawn:

@@ -188,9 +188,10 @@ def page_with(entries, *, beside=b""):
 
 @pytest.mark.parametrize("note", ["Wałęsa", "Zapłacono część: 500 zł"])
 @pytest.mark.parametrize("appearance", [b"", b"/AP<<>>"], ids=["no entry", "empty entry"])
-def test_typed_text_without_a_stored_appearance_gives_a_warning(note, appearance):
+def test_typed_text_without_a_stored_appearance_is_read(note, appearance):
     page = page_with(typed(note) + appearance)
-    assert page.warnings == (NOT_DRAWN,)
+    assert page.warnings == ()
+    assert note in page.text
     assert "Okonkwo" in page.text
 
 

@@ -171,7 +171,7 @@ def test_an_annotation_that_the_viewer_draws_itself_counts(annotation, expected)
     assert annotated(BODY + SECRET, annotation + OVER_SECRET).markdown == f"{LEASE}\n\n{expected}"
 
 
-@pytest.mark.parametrize("annotation", [b"/Subtype/Redact", b"/Subtype/FreeText/Contents(Void)"])
+@pytest.mark.parametrize("annotation", [b"/Subtype/Redact", b"/Subtype/FreeText/RC(<p>Void</p>)"])
 def test_an_annotation_that_cannot_be_drawn_gives_a_warning(annotation):
     assert len(annotated(BODY + SECRET, annotation + OVER_SECRET).warnings) == 1
 
