@@ -22,7 +22,7 @@ from parsegate_local.pdf.layout.drawn_signs import with_drawn_signs
 from parsegate_local.pdf.layout.grids import Grid, find_grids
 from parsegate_local.pdf.layout.headings.outline import Outline
 from parsegate_local.pdf.layout.line_numbers import continued_numbers
-from parsegate_local.pdf.layout.lines import Line
+from parsegate_local.pdf.layout.lines import Line, build_lines
 from parsegate_local.pdf.layout.note_words import note_texts, note_words
 from parsegate_local.pdf.layout.numbered_margins import find_margin_numbers
 from parsegate_local.pdf.layout.rough_words import steady_words
@@ -93,6 +93,11 @@ class Draft:
     @property
     def may_have_unruled_table(self) -> bool:
         return bool(self.doubts & _LAYOUT_DOUBTS)
+
+    def all_lines(self) -> list[Line]:
+        """Return every word in lines that end at wide gaps, also the numbers that may only count the lines."""
+        words = [*self.words, *(word for table in self.tables for line in table.lines for word in line.words)]
+        return build_lines(sorted(words, key=lambda word: word.order))
 
     def blocks(self, kind: Kind) -> list[Block]:
         return [part for part in self.parts if isinstance(part, Block) and part.kind is kind]

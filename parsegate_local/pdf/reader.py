@@ -29,7 +29,7 @@ from parsegate_local.pdf.doubts import LINE_NUMBER_DOUBTS, Doubt
 from parsegate_local.pdf.draft import Draft, compare_pages, draft_page
 from parsegate_local.pdf.engine import Engine, Layout, open_engine
 from parsegate_local.pdf.geometry import Box
-from parsegate_local.pdf.ink.examine import examine_page
+from parsegate_local.pdf.ink.examine import Evidence, examine_page
 from parsegate_local.pdf.ink.figures import has_large_picture
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.layout.blocks import Table
@@ -40,7 +40,7 @@ from parsegate_local.pdf.ocr.render import render_page
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.placeholders import find_placeholder
 from parsegate_local.pdf.second_opinion import found_tables, found_words, undrawn_field_values
-from parsegate_local.pdf.stamped_scans import is_stamped_scan
+from parsegate_local.pdf.stamped_scans import is_filled_scan, is_stamped_scan
 from parsegate_local.process.steps import Steps
 
 _MAX_WRONG_SHARE: Final = 0.3
@@ -163,6 +163,8 @@ class PageReader:
         draft = draft_page(evidence, source.bookmarks[number])
         is_form = evidence.has_annotations and source.has_form
         is_stamped = is_stamped_scan(evidence)
+        if is_filled_scan(evidence) and (filled := self._read_filled_scan(source, number, draft, evidence)):
+            return filled
         if draft.is_typeset and not is_form and not is_stamped:
             self._pages_awaiting_tables.add(number)
         elif (is_form or draft.may_have_unruled_table) and (layout := source.engine.analyze(number)):
@@ -215,6 +217,19 @@ class PageReader:
         draft.parts = [*above, *draft.parts, *(part for part in stamp.parts if part not in above)]
         draft.notes += stamp.notes
         draft.watermark = stamp.watermark
+        return draft
+
+    def _read_filled_scan(self, source: Source, number: int, typed: Draft, evidence: Evidence) -> Draft | None:
+        """Read the picture without the page's own text, and put that in its places. None if OCR finds no text."""
+        picture, page = render_page(source.document, number, with_text=False)
+        draft = self.scans.read_if_text(picture, page, number, typed.all_lines())
+        if draft is None:
+            return None
+        if evidence.has_annotations and source.has_form and (layout := source.engine.analyze(number)):
+            _add_field_values(layout, typed, evidence.hidden_annotations)
+        draft.notes += typed.notes
+        draft.watermark = typed.watermark
+        draft.doubts |= evidence.doubts
         return draft
 
     def _recognize(self, source: Source, number: int, why: str) -> Draft:
@@ -286,6 +301,10 @@ def _consult(layout: Layout, draft: Draft, hidden_annotations: Collection[int] =
     """Add liteparse's tables and field values."""
     if tables := _find_tables(layout, draft):
         draft.arrange(tables)
+    _add_field_values(layout, draft, hidden_annotations)
+
+
+def _add_field_values(layout: Layout, draft: Draft, hidden_annotations: Collection[int]) -> None:
     # Turned text is in the notes, or the page was turned for it. Either way, its words are not where its fields are.
     has_turned_text = bool(draft.notes) or Doubt.TURNED_TEXT in draft.doubts
     has_places = _is_same_frame(layout, draft) and not has_turned_text

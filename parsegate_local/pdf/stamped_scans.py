@@ -20,12 +20,19 @@ _MARGIN_SHARE: Final = 0.2
 
 def is_stamped_scan(evidence: Evidence) -> bool:
     """Whether a page is mostly picture, with a short stamp or a longer notice that did not come from an earlier OCR."""
-    if evidence.is_ocr_layer or not evidence.glyphs:
+    if evidence.is_ocr_layer:
         return False
+    if not evidence.glyphs:
+        return bool(evidence.typed_notes and evidence.marks)
     picture_share = image_share(evidence.page, [*evidence.marks, *evidence.background])
     if len(evidence.glyphs) <= _MAX_STAMP_CHARACTERS:
         return picture_share >= _MIN_STAMPED_SHARE
     return picture_share >= MIN_SCAN_SHARE and _has_only_a_notice(evidence)
+
+
+def is_filled_scan(evidence: Evidence) -> bool:
+    """Whether a page is a scan with more typed text than a stamp or a notice, like a form with its answers."""
+    return evidence.has_scanned_lines and not is_stamped_scan(evidence)
 
 
 def _has_only_a_notice(evidence: Evidence) -> bool:

@@ -29,10 +29,12 @@ from parsegate_local.pdf.ink.picture import (
     PagePicture,
     busy_rows,
     contrast,
+    draw,
     left_out,
     levels,
 )
 from parsegate_local.pdf.ink.repeats import restore_repeats
+from parsegate_local.pdf.ink.scanned_lines import has_scanned_lines
 from parsegate_local.pdf.ink.stamps import Artwork
 from parsegate_local.pdf.ink.substitutes import reset_substitute_fonts
 from parsegate_local.pdf.ink.symbols import decode_unchecked
@@ -50,6 +52,8 @@ _FIGURE_CLEARANCE_PT: Final = 2.0
 """Drawing rounds an image's edges to whole pixels, which are smaller than this."""
 _SAMPLE_STEP: Final = 10
 """Every tenth glyph is enough to find the size and direction of the main text."""
+_UNVERIFIED_SCALE: Final = 2.0
+"""Pixels to the point. The strokes of small print stay apart."""
 _REPLACEMENT_TEXT: Final = re.compile(r"\d\d|(?:[A-Za-z0-9].*?){4}")
 """More than a ligature holds. A file may name any text for what it prints, and no shape can be compared with that."""
 
@@ -68,6 +72,7 @@ class Evidence:
         wrong_share: the share of the glyphs that may not be the characters that they claim to be.
         hidden_annotations: the indexes of those that a viewer does not show.
         typed_notes: the lines of those that can be seen, and that are not in `glyphs`.
+        has_scanned_lines: behind its printed text, it has the picture of a sheet with text.
         colours, heading_tags: by the `source` of the glyphs.
     """
 
@@ -83,6 +88,7 @@ class Evidence:
     has_annotations: bool = False
     hidden_annotations: set[int] = field(default_factory=set)
     typed_notes: list[NoteLine] = field(default_factory=list)
+    has_scanned_lines: bool = False
     has_too_many_marks: bool = False
     is_ocr_layer: bool = False
     is_blank: bool = False
@@ -144,6 +150,9 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None, *, skips_scans: bo
         evidence.marks = marks
         evidence.is_ocr_layer = _are_mostly_invisible(glyphs)
         evidence.wrong_share = sum(glyph.text == UNKNOWN for glyph in glyphs) / max(len(glyphs), 1)
+        if _is_typed_on_picture(evidence, marks):
+            backdrop = draw(page, _UNVERIFIED_SCALE, without=objects.texts)
+            evidence.has_scanned_lines = has_scanned_lines(backdrop, _UNVERIFIED_SCALE)
     else:
         _compare_with_picture(evidence, page, glyphs, objects, fonts)
     restore_signs(page, evidence.glyphs, evidence.marks)
@@ -153,6 +162,11 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None, *, skips_scans: bo
 def _is_searchable_scan(page: Box, glyphs: list[Glyph], marks: list[Mark]) -> bool:
     """Whether images cover a page, and its text is an invisible layer."""
     return image_share(page, marks) >= MIN_SCAN_SHARE and _are_mostly_invisible(_on_page(glyphs, page))
+
+
+def _is_typed_on_picture(evidence: Evidence, marks: list[Mark]) -> bool:
+    """Whether images cover a page that has printed text too."""
+    return bool(evidence.glyphs) and not evidence.is_ocr_layer and image_share(evidence.page, marks) >= MIN_SCAN_SHARE
 
 
 def _are_mostly_invisible(glyphs: list[Glyph]) -> bool:
@@ -187,6 +201,8 @@ def _compare_with_picture(
     evidence.glyphs = text.glyphs
     evidence.doubts |= text.doubts
     evidence.is_ocr_layer = text.is_ocr_layer
+    if _is_typed_on_picture(evidence, marks):
+        evidence.has_scanned_lines = has_scanned_lines(picture.backdrop, picture.scale)
     evidence.marks = [mark for mark in others if mark in figures or _is_seen(mark, picture)]
     for mark in evidence.marks:
         if mark.kind is Kind.IMAGE and not mark.is_rule:

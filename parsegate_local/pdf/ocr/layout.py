@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import io
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import accumulate, groupby
 from statistics import median
 from typing import Final
@@ -14,11 +14,13 @@ from parsegate_local.pdf.engine import open_engine
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.marks import Kind, Mark
 from parsegate_local.pdf.layout.grids import find_grids
+from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.rough_words import size_of_word
 from parsegate_local.pdf.layout.words import ASCENT_EM, DESCENT_EM, Word
 from parsegate_local.pdf.ocr.languages import is_right_to_left
 from parsegate_local.pdf.ocr.reading import ReadLine, ReadWord
 from parsegate_local.pdf.ocr.scanner import Scan
+from parsegate_local.pdf.ocr.typed_words import add_typed_lines
 from parsegate_local.pdf.ocr.view import scaled_box
 from parsegate_local.pdf.second_opinion import found_tables
 from parsegate_local.pdf.style import Font, Style
@@ -34,19 +36,18 @@ _MIN_CELL_GAP_EM: Final = 1.5
 _STAND_IN_WIDTH_EM: Final = 0.5
 
 
-def draft_scan(scan: Scan, page: Box) -> Draft:
-    """Arrange a reading on a page, which is turned if the picture was."""
+def draft_scan(scan: Scan, page: Box, typed: Sequence[Line] = ()) -> Draft:
+    """Arrange a reading and the lines that were `typed` onto it, on a page that is turned if the picture was."""
     picture = scan.view.even
-    if scan.view.is_on_its_side:
-        page = Box(0, 0, page.height, page.width)
-    draft = Draft(page)
+    draft = Draft(Box(0, 0, page.height, page.width) if scan.view.is_on_its_side else page)
     if scan.reading.is_sideways or is_right_to_left(scan.reading.text):
-        draft.notes = list(_block_texts(scan.reading.lines))
+        draft.notes = [*_block_texts(scan.reading.lines), *(line.text for line in typed)]
         return draft
     lines = [line for line in scan.reading.lines if not line.is_sideways]
-    scale = min(page.width / picture.width, page.height / picture.height)
+    scale = min(draft.page.width / picture.width, draft.page.height / picture.height)
     draft.words = _words(lines, scale)
     draft.notes = list(_block_texts([line for line in scan.reading.lines if line.is_sideways]))
+    add_typed_lines(draft, typed, scan.view, scale)
     rules = [_mark(scaled_box(rule, scale)) for rule in scan.view.rules]
     draft.arrange([grid.table for grid in find_grids(rules, draft.words)])
     if draft.may_have_unruled_table:

@@ -12,6 +12,7 @@ from domain.result.page_warnings import OCR_WARNING, may_be_wrong
 from parsegate_local.pdf.document import share_of_ink
 from parsegate_local.pdf.draft import Draft
 from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.ocr.layout import draft_scan
 from parsegate_local.pdf.ocr.reading import MIN_LEGIBLE_CONFIDENCE, OcrFailed, ReadWord
 from parsegate_local.pdf.ocr.scanner import Scan, Scanner
@@ -62,8 +63,8 @@ class ScannedPages:
             raise Unreadable(f"{why}, and OCR found no text on it.")
         raise Unreadable(f"{why}, and OCR could not read it. {likely_cause(scan)}")
 
-    def read_if_text(self, picture: Image.Image, page: Box, number: int) -> Draft | None:
-        """Read a picture that may be a mere background. None unless OCR finds real words."""
+    def read_if_text(self, picture: Image.Image, page: Box, number: int, typed: Sequence[Line] = ()) -> Draft | None:
+        """Read a picture that may be a mere background, and add the `typed` lines. None unless OCR finds real words."""
         try:
             scan = self._scan(picture, number, "it has a picture", may_be_photo=True)
         except Unreadable as error:
@@ -71,7 +72,7 @@ class ScannedPages:
                 self._warn(number, str(error))
             return None
         if scan.reading.is_legible or (scan.is_full_of_lines and not is_nonsense(scan)):
-            return self._draft(scan, page, number)
+            return self._draft(scan, page, number, typed)
         if scan.is_full_of_lines:
             self._warn(number, f"OCR could not read the text in its picture. {likely_cause(scan)}")
         return None
@@ -88,11 +89,11 @@ class ScannedPages:
         except OcrFailed as error:
             raise Unreadable(f"{why}, and OCR failed. {error}") from error
 
-    def _draft(self, scan: Scan, page: Box, number: int) -> Draft:
+    def _draft(self, scan: Scan, page: Box, number: int, typed: Sequence[Line] = ()) -> Draft:
         if problem := find_problem(scan):
             self._warn(number, problem)
         self.warnings[number].append(OCR_WARNING)
-        return draft_scan(scan, page)
+        return draft_scan(scan, page, typed)
 
     def _warn(self, number: int, problem: str) -> None:
         self.warnings[number].append(may_be_wrong(problem))

@@ -30,6 +30,8 @@ _MIN_SHARPNESS: Final = 0.25
 """The share of its contrast that a blur of two pixels takes from a picture. Sharp print loses 0.35 to 0.75."""
 _MAX_GRAIN: Final = 5
 """Grey levels by which the usual paper is darker than its brightest specks. Clean paper has 0."""
+_MAX_TILT_DEGREES: Final = 45
+"""A picture that is turned further is on its side."""
 _SAMPLE_LINE_HEIGHTS: Final = 30
 """The length of each line of a sample, as a multiple of its height: about ten words."""
 
@@ -43,6 +45,7 @@ class View:
         uneven: with its own shades, if those matter. Evening out spoils light text on a dark area.
         pieces: where it seems to have text.
         text_height: in pixels of the original.
+        degrees: how far the original was turned, anticlockwise.
         has_rows_of_ink: ink and paper alternate much more sharply from top to bottom than from left to right.
         rules: those of its tables, which are erased from both pictures.
         cell_lines: the ink of each line of text between the rules.
@@ -52,10 +55,16 @@ class View:
     uneven: Image.Image | None
     pieces: list[Box]
     text_height: float
+    degrees: float = 0.0
     is_on_its_side: bool = False
     has_rows_of_ink: bool = False
     rules: list[Box] = field(default_factory=list)
     cell_lines: list[Box] = field(default_factory=list)
+
+    @property
+    def is_upright(self) -> bool:
+        """Whether the original was only levelled."""
+        return abs(self.degrees) < _MAX_TILT_DEGREES
 
     def upside_down(self) -> View:
         """Return the view turned by 180 degrees."""
@@ -68,6 +77,7 @@ class View:
             self,
             even=pictures.turned(self.even, 180),
             uneven=self.uneven and pictures.turned(self.uneven, 180),
+            degrees=self.degrees + 180,
             pieces=turned(self.pieces),
             rules=turned(self.rules),
             cell_lines=turned(self.cell_lines),
@@ -143,6 +153,7 @@ def _view(even: Image.Image, original: Image.Image, degrees: float, *, is_uneven
         pictures.scaled(without_grids(original, original, grids), zoom) if is_uneven else None,
         [scaled_box(piece, zoom) for piece in pieces],
         text_height,
+        degrees,
         rules=[scaled_box(rule, zoom) for grid in grids for rule in grid.rules],
         cell_lines=[scaled_box(line, zoom) for line in pictures.of_usual_height(cell_lines, text_height)],
     )

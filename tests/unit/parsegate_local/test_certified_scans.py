@@ -1,4 +1,4 @@
-"""A scan with a long notice in its margin is read with OCR. A slide or a page of text on a picture is not."""
+"""A scan with a long notice in its margin is read with OCR, and so is one with any other typed text."""
 
 import zlib
 
@@ -29,9 +29,9 @@ CERTIFIED = {
     "side and sheet number": UP_THE_RIGHT_SIDE + text(540, 20, "Sheet 12", size=10),
     "side and footer": UP_THE_RIGHT_SIDE + FOOTER,
 }
-NOT_SCANS = {
-    "slide with a title": FOOTER + text(60, 70, "Results of the year", size=28),
-    "slide with small text in its middle": FOOTER + text(250, 600, "Our new building", size=8),
+MORE_THAN_A_NOTICE = {
+    "a title": FOOTER + text(60, 70, "Results of the year", size=28),
+    "small text in the middle": FOOTER + text(250, 600, "Our new building", size=8),
     "text of ordinary size in the margin": paragraph(60, 70, f"{NOTICE} {LEASE}", size=11),
 }
 
@@ -68,9 +68,12 @@ def test_routing_does_not_keep_a_certified_scan(place):
     assert reasons(on_scan(CERTIFIED[place])) == ["scan"]
 
 
-@pytest.mark.parametrize("kind", NOT_SCANS)
-def test_a_picture_behind_a_pages_own_text_gets_no_ocr(kind):
-    assert_only_typed_text(on_scan(NOT_SCANS[kind]))
+@pytest.mark.parametrize("kind", MORE_THAN_A_NOTICE)
+def test_a_scan_with_more_typed_text_has_both_texts(kind):
+    [page] = parse(on_scan(MORE_THAN_A_NOTICE[kind]), "a.pdf").pages
+
+    assert " ".join(BODY) in " ".join(page.text.split())
+    assert "9A7B3C1" in page.text
 
 
 def test_a_picture_on_part_of_a_page_with_a_long_footer_gets_no_ocr():

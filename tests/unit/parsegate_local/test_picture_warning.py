@@ -12,7 +12,7 @@ from tests.support.samples.local_parsing import parse
 PROSE = paragraph(60, 200, f"{LEASE} {RENT}")
 FOOTER = paragraph(60, 750, f"{LEASE} {RENT}", width=140, size=7)
 LARGE_FOOTER = paragraph(60, 760, f"{LEASE} {RENT}"[:280], width=100)
-"""A scan with only small print in its margin is read with OCR instead."""
+"""A scan with several lines, or with only small print in its margin, is read with OCR instead."""
 
 
 def sheet(*line_tops, paper=255):
@@ -24,6 +24,7 @@ def sheet(*line_tops, paper=255):
 
 PICTURES = {
     "Words": sheet(80, 100, 120),
+    "Line": sheet(100),
     "Head": sheet(5),
     "Pale": sheet(paper=235),
     "Dark": sheet(paper=130),
@@ -54,9 +55,9 @@ UNREAD = {
     "figure in thin strips": PROSE + b"".join(image("Stripes", 100, top, 300, 2) for top in range(350, 550, 2)),
     "figure with a typed label": PROSE + FIGURE + text(150, 400, "Sales by region"),
     "figure on a background": image("Pale") + PROSE + FIGURE,
-    "scan with a footer": image("Words") + LARGE_FOOTER,
-    "scan with a header": image("Words") + paragraph(60, 70, f"{LEASE} {RENT}"),
-    "scan with a footer and a stamp": image("Words") + FOOTER + text(200, 250, "Received on 12 March"),
+    "scan with a footer": image("Line") + LARGE_FOOTER,
+    "scan with a header": image("Line") + paragraph(60, 70, f"{LEASE} {RENT}"),
+    "scan with a footer and a stamp": image("Line") + FOOTER + text(200, 250, "Received on 12 March"),
     "scan of one line with a footer": image("Head") + LARGE_FOOTER,
     "scan in strips with a footer": tiles("Words", 600, 200) + LARGE_FOOTER,
 }
