@@ -1,0 +1,142 @@
+"""Replace each table that its page contradicts. A false table is worse than none."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import Final
+
+from parsegate_local.pdf.geometry import Box, around
+from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+from parsegate_local.pdf.layout.lines import Line, line_of, rows_of
+from parsegate_local.pdf.layout.paragraphs import column_blocks
+from parsegate_local.pdf.layout.words import Word
+from parsegate_local.pdf.tables.aligned_text import AlignedText
+from parsegate_local.pdf.tables.contradictions import is_contradicted
+from parsegate_local.pdf.tables.extent import Surroundings
+from parsegate_local.pdf.tables.missed_rows import with_missed_rows
+from parsegate_local.pdf.tables.phrases import lines_of, words_of
+from parsegate_local.pdf.tables.prose import find_paragraphs, has_prose_in_columns, passing_columns
+
+_MAX_WORDS: Final = 10_000
+"""Bounds the work. A page of small print has a third as many."""
+
+
+def with_aligned_text(parts: Sequence[Block | Table], verified: Collection[Table], body: Box) -> list[Block | Table]:
+    """Return a page's parts with aligned text in place of its false tables. They have the same words, once each.
+
+    Args:
+        verified: the tables that are known to be right.
+        body: the page without its running header and footer.
+    """
+    result = list(parts)
+    unverified = [part for part in parts if isinstance(part, Table) and part not in verified]
+    if not unverified or sum(len(line.words) for part in parts for line in part.lines) > _MAX_WORDS:
+        return result
+    false = set(filter(is_contradicted, unverified))
+    sound = [*verified, *(table for table in unverified if table.rules and table not in false)]
+    lines = lines_of(word for part in parts if part not in sound for word in words_of(part.lines))
+    settled = [line for table in sound for line in table.lines]
+    barriers = {*settled, *(line for line in lines if not body.holds(line))}
+    paragraphs = find_paragraphs(lines)
+    barriers.update(*paragraphs)
+    page = Surroundings([*lines, *settled], paragraphs, barriers)
+    for table in unverified:
+        if table in sound or table not in result:
+            continue
+        if replacement := _replacement(table, result, page, is_false=table in false):
+            result = _replace(result, table, replacement)
+    return result
+
+
+def _replacement(
+    table: Table, parts: list[Block | Table], page: Surroundings, *, is_false: bool
+) -> list[Block | Table]:
+    """Return what to write for a table and the text that belongs to it. Nothing if it stays as it is."""
+    own = _lines_of(table, page)
+    prose = passing_columns(own, page.paragraphs)
+    cells = set(own).difference(*prose)
+    region = set(own) | (page.extend(cells) if cells else set())
+    others = [part for part in parts if isinstance(part, Table) and part is not table]
+    absorbed = _absorb(region, others, page)
+    if not (is_false or prose or absorbed):
+        missed = set(words_of(region)).difference(words_of(table.lines))
+        if not missed:
+            return []
+        if completed := with_missed_rows(table, lines_of(missed)):
+            return [completed]
+    for other in absorbed:
+        unclaimed = page.in_order(set(_lines_of(other, page)).difference(*prose))
+        prose += passing_columns(unclaimed, page.paragraphs)
+    cells = region.difference(*prose)
+    if cells:
+        taken = region.union(*(_lines_of(other, page) for other in others))
+        cells.update([line for line in page.wrapped_ends(cells) if line not in taken])
+    lines = page.in_order(cells)
+    if has_prose_in_columns(lines, page.paragraphs):
+        return []
+    return _in_reading_order(lines, prose)
+
+
+def _lines_of(table: Table, page: Surroundings) -> list[Line]:
+    """Return the page's lines of which a table took any word."""
+    words = set(words_of(table.lines))
+    return [line for line in page.lines if not words.isdisjoint(line.words)]
+
+
+def _absorb(region: set[Line], tables: list[Table], page: Surroundings) -> list[Table]:
+    """Add to a region all of each table that it has a part of, also through another one. Return those tables."""
+    absorbed: list[Table] = []
+    while True:
+        words = set(words_of(region))
+        touched = [table for table in tables if table not in absorbed and _touches(table, words)]
+        if not touched:
+            return absorbed
+        absorbed += touched
+        region.update(*(_lines_of(table, page) for table in touched))
+
+
+def _in_reading_order(cells: list[Line], prose: list[list[Line]]) -> list[Block | Table]:
+    """Return aligned text for the cells and paragraphs for each column of prose, from left to right."""
+    columns: list[tuple[float, Sequence[Block | Table]]] = [
+        (around(column).left, column_blocks(rows_of(column), is_typewritten=True)) for column in prose
+    ]
+    if cells:
+        columns.append((around(cells).left, [AlignedText.of(cells)]))
+    columns.sort(key=lambda column: column[0])
+    return [part for _, parts in columns for part in parts]
+
+
+def _touches(part: Block | Table, words: set[Word]) -> bool:
+    return not words.isdisjoint(words_of(part.lines))
+
+
+def _replace(parts: list[Block | Table], table: Table, replacement: list[Block | Table]) -> list[Block | Table]:
+    """Put the replacement in the table's place, and take its words out of the other parts."""
+    words = {word for part in replacement for word in words_of(part.lines)}
+    result: list[Block | Table] = []
+    for part in parts:
+        if part is table:
+            result += replacement
+        elif not _touches(part, words):
+            result.append(part)
+        elif isinstance(part, Block):
+            result += _rest_of(part, words)
+    return result
+
+
+def _rest_of(block: Block, words: set[Word]) -> list[Block]:
+    """Return a block without some words, or nothing if it has no others. A line that lost any keeps its end."""
+    lines: list[Line] = []
+    breaks = set(block.breaks)
+    for line in block.lines:
+        rest = [word for word in line.words if word not in words]
+        if len(rest) == len(line.words):
+            lines.append(line)
+            continue
+        if rest:
+            lines.append(line_of(rest))
+        breaks.update(lines[-1:])
+    if not lines:
+        return []
+    has_lost_marker = block.kind is Kind.LIST_ITEM and lines[0] is not block.lines[0]
+    return [Block(Kind.PARAGRAPH if has_lost_marker else block.kind, lines, block.level, breaks)]
