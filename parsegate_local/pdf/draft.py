@@ -36,6 +36,7 @@ from parsegate_local.pdf.output.habits import Habits
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.output.line_ends import Joiner
 from parsegate_local.pdf.output.page import write_page
+from parsegate_local.pdf.tables.regions import with_aligned_text
 from parsegate_local.pdf.writing_systems import KANA, RIGHT_TO_LEFT
 from parsegate_local.writing.clean_text import clean
 
@@ -150,6 +151,9 @@ class Draft:
         parts = self.parts
         if outline and self.is_typeset and self.arrangement.cut_page:
             parts = outline.complete(self.arrangement.cut_page, self.parts)
+        if self.is_typeset and Doubt.TABLE in self.doubts:
+            verified = [grid.table for grid in self.grids if grid.is_verified]
+            parts = with_aligned_text(parts, verified, self.body or self.page)
         joiner = Joiner(vocabulary, Habits(self.parts))
         notes = list(filter(None, [*self.notes, self.watermark]))
         page = write_page(number, self.parts, self.page, joiner, notes)

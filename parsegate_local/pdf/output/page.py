@@ -21,6 +21,7 @@ from parsegate_local.pdf.output.inline import RunningText
 from parsegate_local.pdf.output.line_ends import Joiner
 from parsegate_local.pdf.output.lists import Entry, Lists
 from parsegate_local.pdf.output.signed_amounts import with_signed_amounts
+from parsegate_local.pdf.tables.aligned_text import AlignedText
 from parsegate_local.writing import markdown_writer
 from parsegate_local.writing.inline_marks import Marks, marks_to_plain
 
@@ -86,6 +87,8 @@ def _write(part: Block | Table, joiner: Joiner, lists: Lists) -> _Written:
     if isinstance(part, Block) and part.kind is Kind.PARAGRAPH:
         return _paragraph(part, joiner, lists)
     lists.close()
+    if isinstance(part, AlignedText):
+        return _fenced(part.write(lambda phrase: RunningText([phrase], joiner).plain()), [part])
     if isinstance(part, Table):
         return _table(part, joiner)
     return _code(part) if part.kind is Kind.CODE else _heading(part, joiner)
@@ -159,8 +162,12 @@ def _code(block: Block) -> _Written:
     for line, pitch in zip(block.lines[1:], pitches, strict=True):
         code += "\n\n" if pitch > _MIN_EMPTY_LINE_RATIO * min(pitches) else "\n"
         code += _code_line(line, left, column_width)
+    return _fenced(code, block.lines)
+
+
+def _fenced(code: str, lines: Sequence[Box]) -> _Written:
     item = {"type": "code", "md": markdown_writer.code_block(code), "language": None, "value": code}
-    return _Written({**item, "bbox": _boxes(block.lines)}, code)
+    return _Written({**item, "bbox": _boxes(lines)}, code)
 
 
 def _code_line(line: Line, left: float, column_width: float) -> str:

@@ -244,5 +244,5 @@ def test_numbers_that_a_table_takes_back_are_not_called_left_out():
             top = 200 + 18 * index
             drawing += text(120, top, duty) + text(260, top, "Ward B") + text(380, top, "7.5")
     page = one_page(pdf(drawing), "a.pdf")
-    assert "| 3 | Night shift |" in page.markdown
+    assert "3 Night shift Ward B 7.5" in " ".join(page.text.split())
     assert LEFT_OUT not in page.warnings
