@@ -38,6 +38,7 @@ class Job(Record):
     `is_fallback` is True if the local parser stood in for pages that were meant for the provider.
     `is_encoded_text` is True if the file is parsed locally because the provider does not read it, as with mail.
     `is_non_document` is True if `documents_only` keeps it local.
+    `has_long_sheet` is True if it is parsed locally because the provider would cut one of its sheets.
     `is_kept_local` is True if local mode was chosen for the job, so that its retries stay local too.
     """
 
@@ -70,6 +71,7 @@ class Job(Record):
     is_fallback: bool | None = field(default=None, repr=False)
     is_encoded_text: bool | None = field(default=None, repr=False)
     is_non_document: bool = field(default=False, repr=False)
+    has_long_sheet: bool = field(default=False, repr=False)
     is_kept_local: bool = field(default=False, repr=False)
     simulated: bool = field(default=False, repr=False)
     truncated: bool = field(default=False, repr=False)

@@ -30,6 +30,7 @@ from domain.errors import BadSetting, DocumentRefused, RequestRejected, StoreUna
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import ClassifiedPages
 from domain.system import MemoryGauge, limit_address_space
+from parsegate_local.estimates.long_sheets import detect_long_sheet
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.file_types.file_extension import detect_extension
 from parsegate_local.file_types.file_kind import file_kind
@@ -161,6 +162,8 @@ def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO)
 def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, steps: Steps) -> dict[str, Any]:
     if task["do"] == "count":
         return {"count": astuple(count_pages(content, task["filename"]))}
+    if task["do"] == "measure":
+        return {"has_long_sheet": detect_long_sheet(content, task["filename"])}
     if task["do"] == "detect":
         return {"extension": detect_extension(content)}
     # Imported late: most children only count, and the Office and HTML readers take five times as long to load as

@@ -231,6 +231,21 @@ class ParserPool:
             return estimate_unreadable(content, filename)
         return PageCount(*response["count"])
 
+    def has_long_sheet(self, content: BinaryIO, filename: str, *, limit_s: float = math.inf) -> bool:
+        """Run `detect_long_sheet` in a child. False if the local parser cannot read the file, or not within `limit_s`.
+
+        Raises:
+            Waiting, StoreUnavailable: as for `parse`.
+        """
+        task = {"do": "measure", "filename": filename}
+        try:
+            return bool(self._run(task, content, self._parse_s, time.monotonic() + limit_s)["has_long_sheet"])
+        except DocumentRefused:
+            return False
+        except ParserInternalError:
+            logger.exception("The local parser failed, so a spreadsheet is priced for the provider")
+            return False
+
     def detect_extension(self, content: BinaryIO) -> str | None:
         """Run `file_extension.detect_extension` in a child. Raises the same errors as `count`."""
         try:

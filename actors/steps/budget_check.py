@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import asdict, replace
+from functools import partial
 from typing import Final
 
 from actors.admission.admit import admit_at_once, admit_waiting
@@ -139,6 +140,8 @@ def _count_pages(context: Context, job: Job) -> PageCount:
         with context.counter_bulkhead.permit(job.tenant), open_document(context.store, job) as content:
             counted = context.parsers.count(content, document.filename)
             is_withheld = job.documents_only and detect_non_document(content, document.filename)
+            has_long_sheet = partial(context.parsers.has_long_sheet, content, document.filename)
+            count = count_for_job(job, counted, is_withheld=is_withheld, has_long_sheet=has_long_sheet)
     except FileArchived:
         raise
     except NotFound as error:
@@ -150,4 +153,4 @@ def _count_pages(context: Context, job: Job) -> PageCount:
             f"The document declares {counted.pages:,} pages, and the limit is {MAX_PAGES:,}. Split it.",
             reason="TOO_MANY_PAGES",
         )
-    return count_for_job(job, counted, is_withheld=is_withheld)
+    return count

@@ -12,6 +12,8 @@ ENCODED_TEXT: Final = "encoded_text"
 """The kind of an encoded text's `PageCount`, and the reason on each page of its result."""
 NON_DOCUMENT: Final = "non_document"
 """The same for a file that `documents_only` keeps from being uploaded."""
+LONG_SHEET: Final = "long_sheet"
+"""The same for a spreadsheet that the provider would cut."""
 CELL_BLOCK: Final = 1_000
 """A spreadsheet's `PageCount` has one page for each block of this many non-empty cells."""
 UNVERIFIED_WARNING: Final = (
@@ -122,7 +124,7 @@ class PageCount:
     Args:
         pages: at least 1. For a spreadsheet, its sheets plus its blocks of up to 1,000 non-empty cells.
         guessed: True where `pages` is an estimate.
-        kind: "pdf", "image", "html", "csv", "text", "encoded_text", "non_document", "office" or "unknown".
+        kind: "pdf", "image", "html", "csv", "text", "office", "unknown", or one of `LOCAL_KINDS`.
         headroom: pages to reserve on top of an estimate, if the budget allows.
         sheets: the number of sheets of a spreadsheet; 0 for any other document.
     """

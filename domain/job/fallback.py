@@ -28,8 +28,8 @@ def has_mock_pages(job: PageSources) -> bool:
 def is_fallback(job: JobRow) -> bool:
     """True if the local parser stood in for pages that were meant for the provider: in an outage, or for want of money.
 
-    It is no fallback if the submission asked for the local parser, the server was in local mode, or the file is encoded
-    text. Nor are the pages that routing keeps, which have the provenance `local`.
+    It is no fallback if the submission asked for the local parser, the server was in local mode, or the file has a
+    local kind. Nor are the pages that routing keeps, which have the provenance `local`.
     """
     return has_mock_pages(job) and not was_meant_to_be_local(job)
 

@@ -1,7 +1,7 @@
 """The kinds of file that are parsed locally in place of an upload: whole, for free, and apart from any paid pages.
 
-`domain.job.encoded_text` and `domain.job.non_documents` give the reasons. A count has such a kind only if its rule
-applies to the request, so later steps go by the kind.
+`domain.job.encoded_text`, `domain.job.non_documents` and `domain.job.long_sheets` give the reasons. A count has such a
+kind only if its rule applies to the request, so later steps go by the kind.
 """
 
 from __future__ import annotations
@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from domain.job.documents import ENCODED_TEXT, NON_DOCUMENT, PageCount
+from domain.job.documents import ENCODED_TEXT, LONG_SHEET, NON_DOCUMENT, PageCount
 from domain.job.encoded_text import ENCODED_TEXT_WARNING, NOT_UPLOADED, as_ordinary_text
 from domain.job.local_only import own_mode
+from domain.job.long_sheets import LONG_SHEET_NOT_UPLOADED, LONG_SHEET_WARNING
 from domain.job.non_documents import NON_DOCUMENT_NOT_UPLOADED, NON_DOCUMENT_WARNING
 from domain.job.routing import provider_options
 from domain.job.rows import JobRow
@@ -38,6 +39,7 @@ class LocalKind(NamedTuple):
 LOCAL_KINDS: Final[Mapping[str, LocalKind]] = {
     ENCODED_TEXT: LocalKind(ENCODED_TEXT, ENCODED_TEXT_WARNING, NOT_UPLOADED),
     NON_DOCUMENT: LocalKind(NON_DOCUMENT, NON_DOCUMENT_WARNING, NON_DOCUMENT_NOT_UPLOADED),
+    LONG_SHEET: LocalKind(LONG_SHEET, LONG_SHEET_WARNING, LONG_SHEET_NOT_UPLOADED),
 }
 
 

@@ -1,4 +1,4 @@
-"""Names a provenance for people. JSON has the codes, in which `local` means routing and `mock` has four meanings."""
+"""Names a provenance for people. JSON has the codes, in which `local` means routing and `mock` has several meanings."""
 
 from __future__ import annotations
 
@@ -11,12 +11,18 @@ ROUTED: Final = "routed"
 LOCAL_MODE: Final = "local mode"
 ENCODED: Final = "encoded text"
 NOT_A_DOCUMENT: Final = "non-document"
+WITH_LONG_SHEET: Final = "long sheet"
 FALLBACK: Final = "fallback"
 LOCAL_MODE_OR_FALLBACK: Final = "local mode or fallback"
 
 
 def provenance_label(
-    code: str, *, is_fallback: bool | None = None, is_encoded_text: bool = False, is_non_document: bool = False
+    code: str,
+    *,
+    is_fallback: bool | None = None,
+    is_encoded_text: bool = False,
+    is_non_document: bool = False,
+    has_long_sheet: bool = False,
 ) -> str:
     """Say why the local parser made a result or a page. Any other provenance keeps its code.
 
@@ -31,6 +37,8 @@ def provenance_label(
         return ENCODED
     if is_non_document:
         return NOT_A_DOCUMENT
+    if has_long_sheet:
+        return WITH_LONG_SHEET
     if is_fallback is None:
         return LOCAL_MODE_OR_FALLBACK
     return FALLBACK if is_fallback else LOCAL_MODE

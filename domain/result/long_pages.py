@@ -29,6 +29,13 @@ def may_be_cut(page: ParsedPage) -> bool:
     return any(map(_is_near_limit, (page.text, page.markdown, _without_padding(page.markdown))))
 
 
+def would_be_cut(page: ParsedPage) -> bool:
+    """True if a page of the local parser is so long that the provider's version of it may be cut."""
+    if max(len(page.text), len(page.markdown)) >= MIN_CUT_BYTES:
+        return True
+    return any(len(text.encode(errors="replace")) >= MIN_CUT_BYTES for text in (page.text, page.markdown))
+
+
 def with_long_page_warning(parsed: ParsedDocument, provenance: Provenance) -> ParsedDocument:
     """Return the result with the warning, if a paid page may be cut. `provenance` is that of pages without one."""
     if LONG_PAGE_WARNING in parsed.warnings:

@@ -11,6 +11,7 @@ from domain.ids import NO_USER
 from domain.job.coverage import remaining_pages, shows_result
 from domain.job.encoded_text import is_encoded_text
 from domain.job.fallback import is_fallback
+from domain.job.long_sheets import has_long_sheet
 from domain.job.non_documents import is_non_document
 from domain.job.provenance_labels import provenance_label
 from domain.job.states import FROM_LOCAL_PARSER, JobState, Provenance
@@ -118,6 +119,7 @@ def provenance_words(provenance: Provenance, job: Job) -> str:
             is_fallback=is_fallback(job),
             is_encoded_text=is_encoded_text(job),
             is_non_document=is_non_document(job),
+            has_long_sheet=has_long_sheet(job),
         )
         return label.capitalize()
     return words(provenance.value, "provenance")

@@ -14,8 +14,8 @@ import msgspec
 
 from domain.job.coverage import result_provenance
 from domain.job.documents import ParsedPage
-from domain.job.encoded_text import ENCODED_TEXT_WARNING, is_encoded_text
 from domain.job.fallback import has_mock_pages
+from domain.job.local_kinds import has_local_kind, local_kind_of
 from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.result.artifacts import IMAGE, Artifact
@@ -90,7 +90,7 @@ class OcrSource:
             job=job,
             completeness=completeness_of(job),
             is_simulated=has_simulated_pages(job),
-            expects_local=expects_local or is_encoded_text(job),
+            expects_local=expects_local or has_local_kind(job),
         )
 
 
@@ -160,7 +160,8 @@ class OcrResult:
         """The local parser's warnings, except why it was chosen. A paid result's are mostly about other parts."""
         warnings = self.job.warnings or ()
         if has_mock_pages(self.job):
-            return [warning for warning in warnings if warning != ENCODED_TEXT_WARNING]
+            kind = local_kind_of(self.job)
+            return [warning for warning in warnings if kind is None or warning != kind.warning]
         return lasting(warnings)
 
     def _encoded_pages(self, name: str) -> Mapping[int, msgspec.Raw]:

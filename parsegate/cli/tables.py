@@ -176,6 +176,7 @@ def describe_provenance(job: Job) -> str:
         is_fallback=job.get("is_fallback"),
         is_encoded_text=bool(job.get("is_encoded_text")),
         is_non_document=bool(job.get("is_non_document")),
+        has_long_sheet=bool(job.get("has_long_sheet")),
     )
     return f"{label} (simulated)" if job.get("simulated") else label
 

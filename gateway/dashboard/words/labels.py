@@ -62,6 +62,7 @@ LABELS: Final[Mapping[str, Mapping[str, str]]] = {
         "provider_option": "An option needs LlamaParse",
         "encoded_text": "File type that LlamaParse does not read",
         "non_document": "Not a document",
+        "long_sheet": "Sheet that LlamaParse would cut",
         "not_pdf": "File type that is not routed",
         "duplicate": "Already parsed",
     },

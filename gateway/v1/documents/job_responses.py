@@ -17,6 +17,7 @@ from domain.job.earlier_releases import sources_of
 from domain.job.encoded_text import is_encoded_text
 from domain.job.fallback import is_fallback
 from domain.job.local_version import has_outdated_pages, local_version_of
+from domain.job.long_sheets import has_long_sheet
 from domain.job.non_documents import is_non_document
 from domain.job.states import FINAL, STATUS_003, JobState, Provenance
 from domain.job.waiting import WaitCause, wait_cause_of
@@ -127,6 +128,10 @@ class JobResponse(ResponseModel):
         description="True if `documents_only` keeps the file local, because it is a private key, JSON, or plain text "
         "under a name that is not a document's. False until the job is priced, and if `is_encoded_text` is true."
     )
+    has_long_sheet: bool = Field(
+        description="True if the file is parsed locally because it has a sheet with over 64 KB of text, which "
+        "LlamaParse would cut. False until the job is priced."
+    )
     simulated: bool = Field(
         description="True if the bundled simulator stood in for the provider. The result and cost are then not real."
     )
@@ -220,6 +225,7 @@ class JobResponse(ResponseModel):
             is_fallback=has_result and is_fallback(job),
             is_encoded_text=is_encoded_text(job),
             is_non_document=is_non_document(job),
+            has_long_sheet=has_long_sheet(job),
             simulated=is_simulated(job),
             **completeness,
             reason=job.reason,

@@ -148,7 +148,7 @@ class Redo(Resource):
 
         This covers fallbacks, and the results of a server that had no API key. It includes a document for which local
         mode was chosen only with `upload_local`. It never includes bytes that have the tag `local-only`, a file that is
-        not a document, or encoded text such as e-mail.
+        not a document, encoded text such as e-mail, or a spreadsheet that LlamaParse would cut.
         Returns the documents, their price and, without `dry_run`, the jobs created.
 
         Raises:

@@ -9,15 +9,18 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple, TypeVar
 
-from domain.errors import NotFound
+from domain.errors import NotFound, ResultLost
 from domain.job.coverage import is_spreadsheet
 from domain.job.document_extensions import has_document_extension
 from domain.job.local_kinds import has_local_kind
 from domain.reach import Reach
+from domain.result.long_pages import would_be_cut
 from gateway.http.threads import run_in
 from models.jobs.local_choices import find_kept_contents
+from models.jobs.local_kinds import job_keeps_long_sheets
 from models.jobs.local_only import find_tagged_contents
 from models.jobs.redo import RedoSelection, count_kept_local, find_fallback_jobs
+from models.storage.merging import read_stored
 from models.storage.store import CHUNK_BYTES, Store
 from models.tables import Job
 from parsegate_local.file_types.encoded_text import detect_encoded_text, may_name_encoded_text
@@ -81,7 +84,7 @@ async def map_concurrently(read: Callable[[Job], Awaitable[T]], jobs: Sequence[J
 
 
 def _is_never_uploaded(store: Store, job: Job) -> bool:
-    """Whether a job's file is a non-document, encoded text or a pointer of Git LFS.
+    """Whether a job's file is a non-document, encoded text, a pointer of Git LFS or a spreadsheet that would be cut.
 
     The file is read, because a job of an earlier release, or one without `documents_only`, does not record that.
     """
@@ -92,6 +95,8 @@ def _is_never_uploaded(store: Store, job: Job) -> bool:
         return False  # a PDF or an image
     if _is_word_or_slides(job):
         return False
+    if _has_long_sheet(store, job):
+        return True
     original_name = _without_added_extension(filename)
     may_be_key_or_pointer = job.document.counted_bytes <= MAX_KEY_FILE_BYTES
     if not may_be_key_or_pointer and not may_name_non_document(filename) and not may_name_encoded_text(original_name):
@@ -107,6 +112,16 @@ def _is_never_uploaded(store: Store, job: Job) -> bool:
             )
     except NotFound:
         return False  # Its redo reports that, at no cost.
+
+
+def _has_long_sheet(store: Store, job: Job) -> bool:
+    """Whether a redo would keep a spreadsheet local. Its stored result is the local parser's, so that tells."""
+    if not is_spreadsheet(job) or not job_keeps_long_sheets(job):
+        return False
+    try:
+        return any(map(would_be_cut, read_stored(store, job).pages))
+    except ResultLost:
+        return False  # Its redo reads the file.
 
 
 def _is_word_or_slides(job: Job) -> bool:

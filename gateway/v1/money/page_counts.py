@@ -17,13 +17,15 @@ from pydantic_core import ErrorDetails
 from typing_extensions import TypeAliasType
 
 from domain.errors import RequestRejected, StoreUnavailable
-from domain.job.documents import NON_DOCUMENT, PageCount
+from domain.job.documents import LONG_SHEET, NON_DOCUMENT, PageCount
 from domain.job.encoded_text import as_ordinary_text
 from domain.job.local_kinds import LOCAL_KINDS, count_for_request
 from domain.job.local_only import own_mode
+from domain.job.long_sheets import as_long_sheet, has_sheets, keeps_long_sheets
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.routing import ROUTED_KINDS
 from domain.job.submission import Submission, safe_filename
+from domain.settings import Mode
 from gateway.http.auth import bearer_of
 from gateway.http.bulkhead import Bulkhead
 from gateway.http.forms import Fields, file_missing, read_form
@@ -55,9 +57,13 @@ COUNT_TIMEOUT_S: Final = 6.0
 """After this long a document's page count is estimated instead."""
 FORM_TIMEOUT_S: Final = 9.0
 """Total waiting and counting time per form, so that a response takes less than ten seconds."""
+SHEETS_TIMEOUT_S: Final = 20.0
+"""The time that a form has besides, for reading its spreadsheets. After that, a long sheet keeps its full price."""
 UNPRICEABLE: Final = frozenset({"not_priced", "file_empty", "lfs_pointer"})
 """Reasons that affect only one file of a form. The other files are still counted."""
 
+_ORDINARY_KINDS: Final = {NON_DOCUMENT: "text", LONG_SHEET: "office"}
+"""What a declared kind is priced as if its rule does not apply to the request."""
 _INVALID_DOCUMENT: Final = (
     "Each item of documents must be an object with pages and, optionally, the other fields of a quoted file."
 )
@@ -129,7 +135,7 @@ class Counted:
         copied_pages: their true number, if the file was uploaded. `reused_pages` is a part of the estimate.
         reused_ranges: which pages `reused_pages` counts, if the file was uploaded and others must be paid for.
         size_refusal: says that the file is too large for the local parser, if it was uploaded and is.
-        is_non_document: by its content, or by the kind that an earlier quote gave it.
+        is_non_document, has_long_sheet: by its content, or by the kind that an earlier quote gave it.
     """
 
     filename: str
@@ -145,6 +151,7 @@ class Counted:
     reused_ranges: PageSet = EMPTY
     size_refusal: str | None = None
     is_non_document: bool = False
+    has_long_sheet: bool = False
 
     @property
     def has_local_kind(self) -> bool:
@@ -153,7 +160,12 @@ class Counted:
     def in_mode_of(self, submission: Submission) -> Counted:
         """The document as this submission is priced for it."""
         is_withheld = submission.documents_only and self.is_non_document
-        return replace(self, pages=count_for_request(self.pages, own_mode(submission), is_withheld=is_withheld))
+        mode = own_mode(submission)
+        pages = count_for_request(self.pages, mode, is_withheld=is_withheld)
+        may_be_bought = pages.kind not in LOCAL_KINDS and mode is not Mode.MOCK
+        if self.has_long_sheet and may_be_bought and keeps_long_sheets(mode, submission.options):
+            pages = as_long_sheet(pages)
+        return replace(self, pages=pages)
 
 
 @dataclass(frozen=True)
@@ -166,12 +178,17 @@ class Unpriced:
 
 @dataclass
 class CountedForm:
-    """A form's text fields and counted documents. `remaining_s` is the counting time that it has left."""
+    """A form's text fields and counted documents.
+
+    Args:
+        remaining_s, remaining_sheets_s: the time that it has left for counting, and for reading spreadsheets.
+    """
 
     tenant: str
     fields: Fields = field(default_factory=dict)
     documents: list[Counted | Unpriced] = field(default_factory=list)
     remaining_s: float = FORM_TIMEOUT_S
+    remaining_sheets_s: float = SHEETS_TIMEOUT_S
 
 
 class PageCounter:
@@ -240,7 +257,7 @@ class PageCounter:
         """
         counts = CountedForm(tenant, remaining_s=self._form_s)
         async with self._permit(counts) as limit_s:
-            return await run_in(self._pool, self._count_in, store, path, filename, limit_s)
+            return await run_in(self._pool, self._count_in, store, path, filename, limit_s, counts)
 
     async def detect_extension(self, store: Store, path: str, tenant: str, wait_s: float) -> str | None:
         """Return the extension that a stored document's content calls for. Raises as `count_stored` does."""
@@ -252,11 +269,11 @@ class PageCounter:
         async with self._counts.permit(tenant, wait_s=wait_s):
             return await run_in(self._pool, detect)
 
-    def _count_in(self, store: Store, path: str, filename: str, limit_s: float) -> Counted:
+    def _count_in(self, store: Store, path: str, filename: str, limit_s: float, counts: CountedForm) -> Counted:
         with store.open(path) as content:
-            return self._count_content(content, filename, limit_s)
+            return self._count_content(content, filename, limit_s, counts)
 
-    def _count_content(self, content: BinaryIO, filename: str, limit_s: float) -> Counted:
+    def _count_content(self, content: BinaryIO, filename: str, limit_s: float, counts: CountedForm) -> Counted:
         pages = self._parsers.count(content, filename, limit_s=limit_s)
         name = upload_name(filename, lambda: self._parsers.detect_extension(content))
         return Counted(
@@ -265,7 +282,19 @@ class PageCounter:
             upload_name=name,
             size_refusal=size_refusal(content, filename),
             is_non_document=detect_non_document(content, filename),
+            has_long_sheet=has_sheets(pages) and self._has_long_sheet(content, filename, counts),
         )
+
+    def _has_long_sheet(self, content: BinaryIO, filename: str, counts: CountedForm) -> bool:
+        """Read a spreadsheet, if the form has time left for that. It takes none from the time for counting."""
+        if counts.remaining_sheets_s <= 0:
+            return False
+        started = time.monotonic()
+        has_long_sheet = self._parsers.has_long_sheet(content, filename, limit_s=counts.remaining_sheets_s)
+        elapsed_s = time.monotonic() - started
+        counts.remaining_sheets_s -= elapsed_s
+        counts.remaining_s += elapsed_s
+        return has_long_sheet
 
     async def _count_part(
         self,
@@ -283,7 +312,7 @@ class PageCounter:
                 copy = await spooled.enter_async_context(self._spool.write(content, filename, token_id))
                 size = copy.tell()
                 async with self._permit(counts) as limit_s:
-                    counted = await run_in(self._pool, self._count_copy, copy, filename, limit_s)
+                    counted = await run_in(self._pool, self._count_copy, copy, filename, limit_s, counts)
                 sha256 = await run_in(self._pool, _hash_of, copy)
                 may_be_routed = as_ordinary_text(counted.pages).kind in ROUTED_KINDS
                 if keep is None or not may_be_routed or not self._can_keep(size):
@@ -305,17 +334,16 @@ class PageCounter:
     @asynccontextmanager
     async def _permit(self, counts: CountedForm) -> AsyncIterator[float]:
         """Acquire a permit and yield the time limit in seconds. The time spent is deducted from the form's."""
-        started, remaining_s = time.monotonic(), counts.remaining_s
-        async with self._counts.permit(counts.tenant, wait_s=min(self._wait_s, remaining_s)):
+        started = time.monotonic()
+        async with self._counts.permit(counts.tenant, wait_s=min(self._wait_s, counts.remaining_s)):
             try:
-                counts.remaining_s = remaining_s - (time.monotonic() - started)
-                yield min(counts.remaining_s, COUNT_TIMEOUT_S)
+                yield min(counts.remaining_s - (time.monotonic() - started), COUNT_TIMEOUT_S)
             finally:
-                counts.remaining_s = remaining_s - (time.monotonic() - started)
+                counts.remaining_s -= time.monotonic() - started
 
-    def _count_copy(self, copy: IO[bytes], filename: str, limit_s: float) -> Counted:
+    def _count_copy(self, copy: IO[bytes], filename: str, limit_s: float, counts: CountedForm) -> Counted:
         copy.flush()
-        return self._count_content(copy, filename, limit_s)  # type: ignore[arg-type]
+        return self._count_content(copy, filename, limit_s, counts)  # type: ignore[arg-type]
 
 
 def _hash_of(file: IO[bytes]) -> str:
@@ -349,11 +377,10 @@ def _declared_count(document: object) -> Counted:
     estimated = (
         min(declared.estimated_pages or declared.pages, declared.pages) if declared.pages_guessed else declared.pages
     )
-    is_non_document = declared.kind == NON_DOCUMENT
     pages = PageCount(
         estimated,
         declared.pages_guessed,
-        "text" if is_non_document else declared.kind[:20],
+        _ORDINARY_KINDS.get(declared.kind, declared.kind[:20]),
         declared.pages - estimated,
         min(declared.sheets, estimated),
     )
@@ -363,7 +390,8 @@ def _declared_count(document: object) -> Counted:
         pages,
         local_pages=declared.local_pages,
         reused_pages=declared.reused_pages,
-        is_non_document=is_non_document,
+        is_non_document=declared.kind == NON_DOCUMENT,
+        has_long_sheet=declared.kind == LONG_SHEET,
     )
 
 

@@ -143,6 +143,7 @@ class FileQuote(RoutedPages):
     Pages of an uploaded file that are already paid for count as `reused_pages`, and are not priced.
     A file of the kind `encoded_text`, such as e-mail, is parsed locally. It costs nothing and saves nothing.
     With `documents_only`, the same holds for the kind `non_document`, such as a private key.
+    It also holds for `long_sheet`: a spreadsheet or CSV file with a sheet that LlamaParse would cut.
     """
 
     filename: Filename

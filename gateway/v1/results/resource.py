@@ -95,12 +95,12 @@ class PageResponse(ResponseModel):
     error: str | None = Field(description="Why the page could not be parsed.")
     provenance: Provenance = Field(
         description="The page's source: the provider (`real`), `cached`, routing (`local`), or the local parser in "
-        "local mode, as a fallback, or for encoded text or a non-document (`mock`)."
+        "local mode, as a fallback, or for encoded text, a non-document or a long sheet (`mock`)."
     )
     reason: str | None = Field(
         description="With `routing=auto`, a stable code that says why the page was parsed there, such as `table`. "
-        "With or without routing, it is `encoded_text` for a file that LlamaParse does not read, and `non_document` "
-        "for one that `documents_only` kept local."
+        "With or without routing, it is `encoded_text` for a file that LlamaParse does not read, `non_document` "
+        "for one that `documents_only` kept local, and `long_sheet` for a spreadsheet that LlamaParse would cut."
     )
     warnings: Omittable[list[str]] = Field(
         default=None,

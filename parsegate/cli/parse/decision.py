@@ -70,7 +70,7 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
         return Decision(Action.SUBMIT, Reason.BETTER_LOCAL_RESULT)
     if facts.jobs and _has_other_routing(facts.result or facts.jobs[0], run):
         return Decision(Action.SUBMIT, Reason.OTHER_ROUTING, facts.jobs[0])
-    if run.sends_non_documents and facts.jobs and facts.jobs[0].is_non_document:
+    if _sends_local_kind(entry, run, facts):
         return Decision(Action.SUBMIT, Reason.OTHER_PARSER)
     if run.is_kept_local and _was_bought_since(entry, facts.result):
         return Decision(Action.COLLECT, Reason.HAS_JOB, facts.result)
@@ -151,6 +151,15 @@ def is_redo(job: Job, entry: Entry) -> bool:
     return entry.origin == Origin.LOCAL_PARSER and job.job_id != entry.job_id and job.mode == Mode.REAL
 
 
+def _sends_local_kind(entry: Entry, run: Run, facts: Facts) -> bool:
+    """Whether this run uploads a file that an earlier one parsed locally because of what it is."""
+    latest = facts.jobs[0] if facts.jobs else None
+    if latest is not None and latest.is_non_document:
+        return run.sends_non_documents
+    has_long_sheet = entry.has_long_sheet or (latest is not None and latest.has_long_sheet)
+    return has_long_sheet and run.has_mode_real and run.origin != Origin.LOCAL_PARSER
+
+
 def _was_bought_since(entry: Entry, result: Job | None) -> bool:
     """Whether a retry or a redo has replaced the entry's local result with a paid one."""
     if result is None or result.job_id == entry.job_id or entry.origin != Origin.LOCAL_PARSER:
@@ -164,9 +173,9 @@ def _is_local_in_paid_run(job: Job, run: Run) -> bool:
 
 
 def _try_again(failed: Job, run: Run, facts: Facts) -> Decision:
-    """Retry a job, unless that would treat encoded text otherwise than the run's quote does."""
+    """Retry a job, unless that would treat encoded text or a long sheet otherwise than the run's quote does."""
     would_upload = failed.mode == Mode.REAL or any(job.paid_pages for job in facts.jobs)
-    if facts.has_encoded_text and would_upload != run.has_mode_real:
+    if (facts.has_encoded_text or facts.has_long_sheet) and would_upload != run.has_mode_real:
         return Decision(Action.SUBMIT, Reason.OTHER_PARSER)
     return Decision(Action.RETRY, Reason.FAILED, failed)
 

@@ -23,7 +23,7 @@ class Run:
     split: bool = False
     is_routed: bool = False
     has_mode_real: bool = False
-    """``--mode real``, with which encoded text is uploaded too."""
+    """``--mode real``, with which encoded text and long sheets are uploaded too."""
     has_document_id: bool = False
     """With ``--document-id``, another idempotency key does not give another document."""
     verifies_pages: bool = False
@@ -65,6 +65,8 @@ class Facts:
     """Routing still keeps every page that it kept for the outdated result."""
     has_encoded_text: bool = False
     """The input is encoded text. This is only looked up for a job without a result."""
+    has_long_sheet: bool = False
+    """The provider would cut one of its sheets. This is only looked up for a failed job of another mode."""
     has_truncated_source: bool = False
     """The input is encoded text, and one of the jobs has a truncated result of its raw source."""
     is_edited: bool = False

@@ -25,7 +25,7 @@ from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.paid_results import find_paid_results, would_lose_pages
 from parsegate.cli.parse.plan import Task, file_signature
-from parsegate.cli.parse.quote import is_renewal_free
+from parsegate.cli.parse.quote import is_quoted_as_long_sheet, is_renewal_free
 from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.renewal import OUTDATED_WARNING, RENEWAL_WARNINGS, note_version
 from parsegate.cli.parse.server import Server, trial_name
@@ -170,9 +170,12 @@ class Jobs:
         may_be_renewed = has_local_pages and entry.may_be_outdated(self._server.local_version)
         may_be_retried = any(not job.is_completed for job in jobs)
         is_truncated = any(job.is_completed and job.truncated for job in jobs)
+        failed = [job for job in jobs[:1] if job.has_ended and not job.is_completed]
+        has_other_mode = any((job.mode == Mode.REAL) != self._run.has_mode_real for job in failed)
         return replace(
             facts,
             jobs=jobs,
+            has_long_sheet=has_other_mode and self._has_long_sheet(task),
             has_encoded_text=may_be_retried and task.input.has_encoded_text(),
             has_truncated_source=is_truncated and task.input.has_encoded_text(),
             is_renewal_free=task.is_renewal_free,
@@ -364,7 +367,9 @@ class Jobs:
             else:
                 if job.correlation_id == task.correlation_id:
                     return job  # It is new, so another key would only give another one like it.
-                gets_free_job = not run.has_document_id and self._is_for_raw_source(task, job)
+                gets_free_job = not run.has_document_id and (
+                    self._is_for_raw_source(task, job) or self._is_cut(task, job)
+                )
                 if not gets_free_job and not needs_another_key(job, run, self._find_retry(job)):
                     return job
             entry.generation += 1
@@ -381,6 +386,14 @@ class Jobs:
         """Whether a key brought back a job that an earlier release priced for the source of encoded text."""
         is_priced = job.estimate_credits is not None
         return is_priced and not job.is_encoded_text and self.passes_over_paid_jobs(task)
+
+    def _is_cut(self, task: Task, job: Job) -> bool:
+        """Whether a key brought back a paid result of a long sheet, which a new job reads whole and for free."""
+        is_earlier_result = job.correlation_id != task.correlation_id and job.is_completed and job.paid_pages > 0
+        return is_earlier_result and not self._run.has_mode_real and self._has_long_sheet(task)
+
+    def _has_long_sheet(self, task: Task) -> bool:
+        return is_quoted_as_long_sheet(self._server.client, task, self._fields)
 
     def passes_over_paid_jobs(self, task: Task) -> bool:
         """Whether the input is encoded text that is quoted as free, so no earlier job for its source may go on."""

@@ -20,6 +20,7 @@ from uuid import uuid4
 from domain.errors import StoreUnavailable
 from domain.job.encoded_text import ENCODED_TEXT_WARNING
 from domain.job.local_version import FIRST_LOCAL_VERSION
+from domain.job.long_sheets import LONG_SHEET_WARNING
 from domain.job.non_documents import NON_DOCUMENT_WARNING
 from domain.job.states import FINAL, JobState
 from parsegate.cli.parse.remembered_files import RememberedFiles
@@ -153,9 +154,14 @@ class Entry:
         return NON_DOCUMENT_WARNING in self.warnings
 
     @property
+    def has_long_sheet(self) -> bool:
+        """Whether the result is local because the provider would cut a sheet."""
+        return LONG_SHEET_WARNING in self.warnings
+
+    @property
     def has_local_kind(self) -> bool:
         """Whether the result is local because of what the file is. Nothing will add to it."""
-        return self.is_encoded_text or self.is_non_document
+        return self.is_encoded_text or self.is_non_document or self.has_long_sheet
 
     def may_be_outdated(self, server_version: int) -> bool:
         """Whether there is a result that no run has found current for the server's version of the local parser."""

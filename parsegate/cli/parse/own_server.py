@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from contextlib import closing
 from dataclasses import asdict, dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 
 from peewee import chunked
 
@@ -121,7 +121,9 @@ class OwnServer:
         try:
             with Store(store_url(self.settings), spool=self.settings.data_dir).open(row.document.raw_path) as file:
                 is_withheld = row.documents_only and detect_non_document(file, row.document.filename)
-                counted = count_for_job(row, parsers.count(file, row.document.filename), is_withheld=is_withheld)
+                counted = parsers.count(file, row.document.filename)
+                has_long_sheet = partial(parsers.has_long_sheet, file, row.document.filename)
+                counted = count_for_job(row, counted, is_withheld=is_withheld, has_long_sheet=has_long_sheet)
             row.pages = plan_pages(counted, pricing_terms(row.tier, row.options, prices)).wanted
             row.pages_guessed = counted.guessed
             row.page_count = asdict(counted) if counted.guessed else None

@@ -180,6 +180,8 @@ class Planner:
     def _is_up_to_date(self, entry: Entry, origin: Origin) -> bool:
         if entry.is_non_document and "documents_only" not in self._fields:
             return False
+        if entry.has_long_sheet and self._fields.get("mode") == Mode.REAL:
+            return False
         return is_up_to_date(entry, origin, self._server.local_version) and self._writer.is_complete(entry)
 
     def _entry(self, item: Input, content: str, namer: Namer) -> Entry:

@@ -118,8 +118,8 @@ def price_with_routing(
         routing_saved_usd = price_saving(first_requests, terms, prices.rate).saved_usd
 
     unrouted = price_without_routing(quotes.values(), prices.rate)
-    # The encoded text among the inputs is billed, because the run's mode is real.
-    left_out = {*estimate.inventory.left_out, *estimate.inventory.encoded_text}
+    # The files of a local kind among the inputs are billed, because the run's mode is real.
+    left_out = {*estimate.inventory.left_out, *estimate.inventory.parsed_locally}
     unread = (quotes[item] for item in inputs if item.shown in left_out)
     by_file = {file.input: round(one.get(LOCAL, 0)) for file, one in verdicts.items()}
     return Price(

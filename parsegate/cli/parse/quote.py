@@ -10,8 +10,9 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any, Final
 
-from domain.job.documents import ENCODED_TEXT
+from domain.job.documents import ENCODED_TEXT, LONG_SHEET
 from domain.job.encoded_text import WHY_NOT_UPLOADED
+from domain.job.long_sheets import WHY_NOT_BOUGHT
 from domain.job.page_sets import PageSet
 from domain.job.routing import provider_option
 from domain.job.states import Provenance
@@ -39,6 +40,8 @@ from parsegate.cli.quote_notes import credit_notes, files_over_budget, rate_note
 from parsegate.cli.savings.files import describe_too_large
 from parsegate.cli.submission_options import form_fields, without_page_selection
 from parsegate_client import APIError, Client, ConnectionFailed
+from parsegate_local.estimates.upper_bounds import SPREADSHEET_SUFFIXES
+from parsegate_local.file_types.file_kind import file_suffix
 from parsegate_local.file_types.size_limit import size_refusal
 
 BATCH_FILES: Final = 25
@@ -99,6 +102,8 @@ def quote_lines(
         yield _describe_price(price, list(files.values()), earlier, sample) + not_counted
         if readable := len(encoded.difference(refusals)):
             yield f"The local parser reads {readable:,} of them for free, because {WHY_NOT_UPLOADED}."
+        if long_sheets := sum(file["kind"] == LONG_SHEET for file in files.values()):
+            yield f"The local parser reads {long_sheets:,} of them for free, because {WHY_NOT_BOUGHT}."
         yield from _saving_lines(price, files, fields, sample)
         yield from _budget_forecast(server.client, price, files, fields, sample)
     elif earlier:
@@ -336,7 +341,7 @@ def budget_lines(quote: Mapping[str, Any]) -> Iterator[str]:
 
 def is_renewal_free(client: Client, job: Job, task: Task) -> bool:
     """Whether a retry pays for nothing: the file has a local kind, or routing still keeps every page it kept."""
-    if job.is_encoded_text or job.is_non_document:
+    if job.has_local_kind:
         return True
     lacks_pages = job.remaining_pages or job.has_failed_pages
     if task.input.is_url or not job.local_pages or lacks_pages:
@@ -351,6 +356,15 @@ def is_renewal_free(client: Client, job: Job, task: Task) -> bool:
     except (OSError, APIError, ConnectionFailed):
         return False  # One file must not end the run. If the server is lost, the next request shows that.
     return not now_hard
+
+
+def is_quoted_as_long_sheet(client: Client, task: Task, fields: Mapping[str, Any]) -> bool:
+    """Whether the server would parse the file locally because of a long sheet, unless the mode is real."""
+    if task.input.is_url or task.stays_local or file_suffix(task.input.filename) not in SPREADSHEET_SUFFIXES:
+        return False
+    without_mode = {name: value for name, value in fields.items() if name != "mode"}
+    quotes = _quote_without_routing(client, [task], without_mode)
+    return task in quotes and quotes[task]["kind"] == LONG_SHEET
 
 
 def _kept_pages(client: Client, job: Job) -> PageSet:

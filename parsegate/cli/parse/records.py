@@ -76,6 +76,7 @@ class Job:
     is_outdated: bool = False
     is_encoded_text: bool = False
     is_non_document: bool = False
+    has_long_sheet: bool = False
     fallback_pages: str | None = None
     truncated: bool = False
     remaining_pages: str | None = None
@@ -136,9 +137,14 @@ class Job:
         return self.state == JobState.COMPLETED
 
     @property
+    def has_local_kind(self) -> bool:
+        """Whether it is parsed locally because of what its file is."""
+        return self.is_encoded_text or self.is_non_document or self.has_long_sheet
+
+    @property
     def has_fallback_pages(self) -> bool:
         """Whether its result has pages from local mode or a fallback. Routed ones and local kinds do not count."""
-        return has_mock_pages(self) and not self.is_encoded_text and not self.is_non_document
+        return has_mock_pages(self) and not self.has_local_kind
 
     @property
     def is_all_local(self) -> bool:

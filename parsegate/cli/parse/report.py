@@ -17,6 +17,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from domain.errors import ADD_CREDITS
 from domain.job.encoded_text import ENCODED_TEXT_WARNING, WHY_NOT_UPLOADED
+from domain.job.long_sheets import LONG_SHEET_WARNING, WHY_NOT_BOUGHT
 from domain.job.non_documents import NON_DOCUMENT_WARNING, WHAT_IS_NO_DOCUMENT
 from domain.job.states import JobState
 from domain.job.waiting import WaitCause
@@ -32,8 +33,16 @@ TRUNCATED_SOURCE_WARNING: Final = (
     f"This result is raw source, because {WHY_NOT_UPLOADED}. It stays truncated, and the rest is not bought. "
     "Instead of a retry, parse this file into a new output folder, which gives its text for free."
 )
-_WARNINGS_IN_SUMMARY: Final = frozenset({ENCODED_TEXT_WARNING, NON_DOCUMENT_WARNING})
+_WARNINGS_IN_SUMMARY: Final = frozenset({ENCODED_TEXT_WARNING, NON_DOCUMENT_WARNING, LONG_SHEET_WARNING})
 """The summary gives these reasons once for all such files."""
+_WHY_LOCAL: Final = {
+    "encoded_text": f"{WHY_NOT_UPLOADED}.",
+    "non_document": (
+        f"{WHAT_IS_NO_DOCUMENT} is not uploaded. "
+        "To send such a file to LlamaParse, name it as the only input, with --mode real."
+    ),
+    "long_sheet": f"{WHY_NOT_BOUGHT}. To send such a file anyway, use --mode real.",
+}
 _STAND_INS: Final[Mapping[int, str]] = {
     Origin.LOCAL_PARSER: "the local parser",
     Origin.SIMULATOR: "the simulator",
@@ -208,15 +217,9 @@ class Report:
                 f"To get the rest of {count(self._counts['truncated'], 'truncated result')}, run this again when there "
                 f"is budget ({raise_it}). Only the missing pages are billed."
             )
-        if self._counts["encoded_text"]:
-            results = count(self._counts["encoded_text"], "result")
-            self.note(f"The local parser made {results}, because {WHY_NOT_UPLOADED}.")
-        if self._counts["non_document"]:
-            results = count(self._counts["non_document"], "result")
-            self.note(
-                f"The local parser made {results}, because {WHAT_IS_NO_DOCUMENT} is not uploaded. "
-                "To send such a file to LlamaParse, name it as the only input, with --mode real."
-            )
+        for kind, reason in _WHY_LOCAL.items():
+            if self._counts[kind]:
+                self.note(f"The local parser made {count(self._counts[kind], 'result')}, because {reason}")
         for parser, number in self._stand_ins.items():
             self.note(f"{count(number, 'result')} came from {parser}. A run with LlamaParse replaces such results.")
         if WaitCause.CREDITS in self._wait_causes:
@@ -242,6 +245,8 @@ class Report:
             self._counts["encoded_text"] += 1
         elif entry.is_non_document:
             self._counts["non_document"] += 1
+        elif entry.has_long_sheet:
+            self._counts["long_sheet"] += 1
         elif self._is_kept_local(name, entry):
             self._counts["kept_local"] += 1
         elif name not in self._local_only and not is_routed_locally and (parser := _STAND_INS.get(entry.origin)):

@@ -15,9 +15,10 @@ from typing import Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, RequestRejected
 from domain.job.document_extensions import has_document_extension
-from domain.job.documents import ENCODED_TEXT, NON_DOCUMENT, PageCount
+from domain.job.documents import ENCODED_TEXT, LONG_SHEET, NON_DOCUMENT, PageCount
 from domain.job.duplicates import work_key
 from domain.job.local_kinds import LOCAL_KINDS, count_for_request
+from domain.job.long_sheets import as_long_sheet, has_sheets, keeps_long_sheets
 from domain.job.page_sets import PageSet
 from domain.job.routing import Unrouted, why_unrouted
 from llamaparse.file_names import upload_name
@@ -63,6 +64,7 @@ class Inventory:
         left_out: for the name of each file that cannot be priced, the reason.
         encoded_text: the names of the files that are parsed locally in any case. They cost and save nothing.
         non_documents: the same for the files that `documents_only` keeps local.
+        long_sheets: the same for the spreadsheets that LlamaParse would cut.
         other_types: the files in a folder that were skipped, because neither parser reads their type.
         private_keys: the keys in a folder, which were skipped too.
         unread: how many files there was no time for. The weights of `files` make up for them.
@@ -74,15 +76,17 @@ class Inventory:
     left_out: dict[str, str] = field(default_factory=dict)
     encoded_text: list[str] = field(default_factory=list)
     non_documents: list[str] = field(default_factory=list)
+    long_sheets: list[str] = field(default_factory=list)
     other_types: Sequence[str] = ()
     private_keys: Sequence[str] = ()
     unread: int = 0
 
     @property
     def parsed_locally(self) -> dict[str, str]:
-        """For the name of each file in `encoded_text` and `non_documents`, why it is not uploaded."""
+        """For the name of each file in `encoded_text`, `non_documents` and `long_sheets`, why it is not uploaded."""
         reasons = dict.fromkeys(self.encoded_text, LOCAL_KINDS[ENCODED_TEXT].warning)
-        return reasons | dict.fromkeys(self.non_documents, LOCAL_KINDS[NON_DOCUMENT].warning)
+        reasons |= dict.fromkeys(self.non_documents, LOCAL_KINDS[NON_DOCUMENT].warning)
+        return reasons | dict.fromkeys(self.long_sheets, LOCAL_KINDS[LONG_SHEET].warning)
 
 
 def count_files(
@@ -118,6 +122,8 @@ def count_files(
                 inventory.encoded_text.append(item.shown)
             case CountedFile() as file if file.count.kind == NON_DOCUMENT:
                 inventory.non_documents.append(item.shown)
+            case CountedFile() as file if file.count.kind == LONG_SHEET:
+                inventory.long_sheets.append(item.shown)
             case CountedFile() as file:
                 unrouted = Unrouted.DUPLICATE if item in inventory.lookalikes else file.unrouted
                 inventory.files.append(replace(file, unrouted=unrouted, weight=max(1.0, threshold / _importance(size))))
@@ -226,6 +232,9 @@ def _count(parsers: ParserPool, options: Mapping[str, Any], item: Input, *, docu
             count = parsers.count(content, item.filename)
             is_withheld = documents_only and detect_non_document(content, item.filename)
             count = count_for_request(count, mode=None, is_withheld=is_withheld)
+            may_be_cut = has_sheets(count) and keeps_long_sheets(mode=None, options=options)
+            if may_be_cut and parsers.has_long_sheet(content, item.filename):
+                count = as_long_sheet(count)
             if count.kind == "pdf" and count.guessed:
                 return _why_unreadable(parsers, content, item.filename)
             if count.kind in LOCAL_KINDS and (refusal := size_refusal(content, item.filename)):

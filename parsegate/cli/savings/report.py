@@ -15,6 +15,7 @@ from typing import Any, Final
 import click
 
 from domain.job.encoded_text import WHY_NOT_UPLOADED
+from domain.job.long_sheets import WHY_NOT_BOUGHT
 from domain.job.non_documents import WHAT_IS_NO_DOCUMENT
 from domain.job.page_classes import PageReason
 from domain.job.routing import Unrouted
@@ -258,6 +259,11 @@ def _not_counted(estimate: Estimate) -> Iterator[str]:
         yield _wrap(
             f"Left out {pluralize(len(inventory.non_documents), 'file')} that the local parser reads for free, "
             f"because {WHAT_IS_NO_DOCUMENT} is not uploaded. That is not counted as a saving."
+        )
+    if inventory.long_sheets:
+        yield _wrap(
+            f"Left out {pluralize(len(inventory.long_sheets), 'file')} that the local parser reads for free, "
+            f"because {WHY_NOT_BOUGHT}. That is not counted as a saving."
         )
     if inventory.left_out:
         yield f"Left out {pluralize(len(inventory.left_out), 'file')} that cannot be priced:"

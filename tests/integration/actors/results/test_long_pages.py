@@ -24,11 +24,11 @@ def world(simulator, tmp_path):
         yield built
 
 
-def parse_sheet(world, kilobytes, **fields):
+def parse_sheet(world, kilobytes, mode=Mode.REAL):
     path = world.folder / f"{kilobytes}.xlsx"
     if not path.exists():
         path.write_bytes(sheet_of(kilobytes))
-    return world.run_until(world.submit_file(path, **fields))
+    return world.run_until(world.submit_file(path, mode=mode))
 
 
 def has_last_row(world, job):
@@ -48,7 +48,7 @@ def test_a_table_that_is_padded_after_its_cut_has_the_warning(world):
         workbook.active.append(["abc"] * 10)
     workbook.active.append([LAST_ROW])
     workbook.save(world.folder / "narrow.xlsx")
-    job = world.run_until(world.submit_file(world.folder / "narrow.xlsx"))
+    job = world.run_until(world.submit_file(world.folder / "narrow.xlsx", mode=Mode.REAL))
     assert (has_last_row(world, job), job.warnings) == (False, [LONG_PAGE_WARNING])
 
 
@@ -60,8 +60,7 @@ def test_a_whole_paid_page_has_no_warning(world, kilobytes):
 
 
 def test_a_local_page_of_that_length_has_no_warning(world):
-    world.mode = Mode.MOCK
-    job = parse_sheet(world, 64)
+    job = parse_sheet(world, 64, Mode.MOCK)
     assert (has_last_row(world, job), job.warnings) == (True, [])
 
 

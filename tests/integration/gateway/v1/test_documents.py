@@ -560,6 +560,7 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "is_fallback": False,
         "is_encoded_text": False,
         "is_non_document": False,
+        "has_long_sheet": False,
         "simulated": False,
         "saved_credits": 0,
         "estimate_credits": None,
