@@ -14,7 +14,7 @@ import structlog
 from domain.errors import InvalidResponse, Misconfigured, ProviderRejected, Transient
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.result.artifacts import LINK_FIELD, Artifact, ResumePoint, describe, find_links, has_links
-from domain.result.margins import with_margins
+from domain.result.margins import margin_text, with_margins
 from llamaparse.downloads import Downloader, media_type
 from llamaparse.expansions import ResultRequest
 from llamaparse.provider import Download, DownloadFailed, NoPages, ProviderJob
@@ -57,6 +57,11 @@ class LlamaParseResult:
     @property
     def parts(self) -> Mapping[str, bytes | memoryview]:
         return {name: self._storable_part(name) for name in self.body.parts}
+
+    @property
+    def margins(self) -> Sequence[str]:
+        entries = [page.model_extra or {} for page in self.body.markdown_pages or ()]
+        return [margin_text(entry.get(name)) for entry in entries for name in ("header", "footer")]
 
     def document(self) -> ParsedDocument:
         return to_parsed_document(self.body, self.request.tier)

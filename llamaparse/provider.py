@@ -178,6 +178,10 @@ class ProviderResult(Protocol):
     def files(self) -> Sequence[Artifact]:
         """The linked files."""
 
+    @property
+    def margins(self) -> Sequence[str]:
+        """The pages' headers and footers, also those that their text repeats."""
+
     def document(self) -> ParsedDocument:
         """The pages. Raises `InvalidResponse` if they are missing or inconsistent."""
 

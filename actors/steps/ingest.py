@@ -14,6 +14,7 @@ from actors.recovery.late_events import (
 from actors.recovery.no_result import NoResult
 from actors.recovery.nothing_to_fetch import is_about_earlier_range, resume_if_interrupted, search_if_cancelled
 from actors.recovery.ownership import confirm_origin
+from actors.results.empty_results import fail_empty_pages
 from actors.results.fetch import collect_result
 from actors.results.parse_locally import finish_local_parse
 from actors.results.parts import AttemptEnd, store_part
@@ -145,8 +146,9 @@ def _store(
     try:
         with (
             collect_result(context, job, attempt, result) as fetched,
-            with_document_numbers(context.store, job, asked, fetched) as parsed,
+            with_document_numbers(context.store, job, asked, fetched) as numbered,
         ):
+            parsed = fail_empty_pages(context, job, result, numbered)
             bill = read_bill(result.job, parsed_pages=len(parsed.pages), price_varies=has_mixed_prices(job.options))
             bill = with_cache_hit(attempt, bill)
             provenance = Provenance.CACHED if bill.cached else Provenance.REAL
