@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from hashlib import sha256
@@ -24,6 +25,7 @@ from domain.job.page_sets import PageSet
 from domain.job.parts import numbers_of
 from domain.job.sharing import SEARCH_ABANDONED_FOR, can_share, has_same_selection
 from domain.job.states import FROM_LOCAL_PARSER, AttemptState, JobState, Provenance
+from domain.result.empty_results import is_empty, with_failed_pages, words_of
 from domain.result.lasting_warnings import gaps, lasting
 from domain.result.margins import without_margins
 from domain.result.missing_files import has_missing_files, is_about_missing_files
@@ -115,7 +117,8 @@ def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
         stored = read_stored(context.store, job)
     parsed = ParsedDocument(tuple(page for page in stored.pages if page.provenance in FROM_LOCAL_PARSER))
     with ExitStack() as stack:
-        for paid in _paid_attempts(job):
+        paid_attempts = _paid_attempts(job)
+        for index, paid in enumerate(paid_attempts):
             failed = PageSet.of(page.page_number for page in parsed.failed_pages)
             lacking = (wanted_pages(job) - numbers_of(parsed)) | failed
             if not lacking & (requested_pages_of(paid.job, paid) or lacking):
@@ -130,6 +133,8 @@ def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
                 new = with_provenance(
                     whole, Provenance.REAL if paid.job.document_id == job.document_id else Provenance.CACHED
                 )
+                if is_empty(new, words_of(result.margins)):
+                    new = with_failed_pages(new, _failed_or_retried(job, paid_attempts[index + 1 :]))
                 if not has_same_selection(job, paid.job):
                     if not (pages := numbers_of(whole) & lacking):
                         continue
@@ -141,6 +146,14 @@ def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
         elif not (parsed.warnings and is_intact(context.store, job)):
             replace_files(context, job, replace(parsed, pages=stored.pages or restored.pages))
             log.warning("lost result fetched again", job_id=str(job.job_id))
+
+
+def _failed_or_retried(job: Job, later: Sequence[Attempt]) -> PageSet:
+    """The pages of an empty result that were stored as failed: they still are, or a later attempt asked for them."""
+    pages = PageSet.of(job.failed_pages or ())
+    for attempt in later:
+        pages |= requested_pages_of(attempt.job, attempt) or PageSet()
+    return pages
 
 
 def replace_files(context: Context, job: Job, parsed: ParsedDocument) -> None:
@@ -187,7 +200,7 @@ def _as_stored(job: Job, source: Attempt, parsed: ParsedDocument) -> ParsedDocum
         return None
     if document_numbers(requested_pages_of(source.job, source) or PageSet(), parsed.pages):
         return None
-    return _with_checksum_of(job, parsed)
+    return _with_checksum_of(job, with_failed_pages(parsed, PageSet.of(job.failed_pages or ())))
 
 
 def _with_checksum_of(job: Job, parsed: ParsedDocument) -> ParsedDocument | None:

@@ -13,6 +13,7 @@ from actors.context import Context
 from actors.recovery.deadlines import is_overdue
 from actors.recovery.in_doubt import fetch_hinted_job
 from actors.recovery.orphans import adopt_unknown, handle_orphan, has_fingerprint
+from actors.results.empty_results import fail_empty_pages
 from actors.results.fetch import collect_result
 from actors.results.parts import AttemptEnd, store_part
 from actors.results.settlement import cost_of, read_bill
@@ -183,6 +184,7 @@ def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
             _settle_surplus(context, paid.job_id, result.job)
             asked = requested_pages_of(paid.job, paid)
             parsed = stack.enter_context(with_document_numbers(context.store, job, asked, fetched))
+            parsed = fail_empty_pages(context, job, result, parsed)
             if not _helps(job, paid, parsed):
                 return False
             _store(salvage, stack, paid, parsed, why=f"provider job {provider_job_id} was already paid for")

@@ -12,8 +12,8 @@ from uuid import UUID, uuid4
 import falcon.asgi
 
 from domain.job.duplicates import suits_routing
-from domain.job.encoded_text import is_encoded_text
 from domain.job.fallback import has_mock_pages
+from domain.job.local_kinds import has_local_kind
 from domain.job.local_only import LOCAL_ONLY_TAG
 from domain.job.local_version import has_outdated_pages
 from domain.job.page_sets import PageSet
@@ -142,7 +142,7 @@ class OcrJobs(Service):
         if not self._is_fresh(job, now):
             return False
         if job.state == JobState.COMPLETED:
-            is_fallback = has_mock_pages(job) and not expects_local and not is_encoded_text(job)
+            is_fallback = has_mock_pages(job) and not expects_local and not has_local_kind(job)
             # A URL is fetched again. If its content is the same, the pages are copied.
             return work.upload is not None and not job.truncated and not is_fallback
         return job.state == JobState.FAILED and job.reason != NO_BUDGET and _may_be_billed_without_result(job)

@@ -149,7 +149,8 @@ _YEAR_S: Final = 365 * 24 * 60 * 60
 
 def _is_local(client: Client, job: Mapping[str, Any]) -> bool:
     """Whether the local parser does all of a job: by its file, its tag, its own mode, or else the active mode."""
-    if job.get("is_encoded_text") or job.get("is_non_document") or has_local_only_tag(job["tags"]):
+    has_local_kind = job.get("is_encoded_text") or job.get("is_non_document") or job.get("has_long_sheet")
+    if has_local_kind or has_local_only_tag(job["tags"]):
         return True
     mode = job.get("mode") or call(client, "GET", "/v1/mode")["mode"]
     return Mode(mode) is Mode.MOCK

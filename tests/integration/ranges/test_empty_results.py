@@ -1,11 +1,15 @@
 """The pages of an empty paid result count as failed, but only those in which the local parser finds text."""
 
 from datetime import timedelta
+from uuid import UUID
 
 import pytest
 from PIL import Image
 
+from actors.recovery.refetch import refetch_result
 from domain.errors import Waiting
+from models.jobs.records import get_job
+from models.storage.results import is_intact
 from parsegate.doctor.sample_pdf import build_pdf
 from parsegate_local.pool import ParserPool
 from tests.support.page_ranges import billed, result, retry, run, select, submit
@@ -110,3 +114,22 @@ def test_it_waits_for_a_busy_parser_and_is_paid_once(site, hooks, asked, monkeyp
     monkeypatch.setattr(ParserPool, "parse", parse_when_free)
     answer_empty(hooks)
     assert (parse(site)["failed_pages"], errors, len(asked)) == ([1, 3], [], 1)
+
+
+@pytest.mark.parametrize("is_retried", [False, True])
+def test_it_is_fetched_again_if_the_store_loses_it(site, hooks, is_retried):
+    answer_empty(hooks, header="Orchard notes")
+    empty = hooks.on_response
+
+    def empty_the_first_job(exchange):
+        if any(job.id in exchange.path for job in list(site.world.simulator.simulator.jobs)[:1]):
+            empty(exchange)
+
+    hooks.on_response = empty_the_first_job
+    job = parse(site)
+    assert job["failed_pages"] == [1, 3]
+    job_id = UUID(run(site, retry(site, job["job_id"]))["job_id"] if is_retried else job["job_id"])
+    for path in (site.folder / "store").rglob("parsed/*"):
+        path.unlink()
+    refetch_result(site.world.services, job_id)
+    assert is_intact(site.world.services.store, get_job(job_id))
