@@ -12,7 +12,7 @@ from domain.job.rows import JobRow
 
 FIRST_LOCAL_VERSION: Final = 1
 """That of the results which were stored before versions were."""
-LOCAL_VERSION: Final = 13
+LOCAL_VERSION: Final = 14
 """Raise it in every release that corrects the local parser or the page classifier, so that a retry can renew a result.
 
 Enter it in `LAST_CHANGED`, and in ``docs/upgrade.md``, only for the kinds of file in which the fault was common.
@@ -28,9 +28,9 @@ class FileGroup(Enum):
 
 
 LAST_CHANGED: Final[Mapping[FileGroup, int]] = {
-    FileGroup.PDF_OR_IMAGE: 10,
-    FileGroup.WORD_OR_SLIDES: 11,
-    # Never below the others, because a spreadsheet or a text file can turn out to be any other kind of file.
+    FileGroup.PDF_OR_IMAGE: 14,
+    FileGroup.WORD_OR_SLIDES: 14,
+    # Not 14, whose guess of a legacy encoding could replace a table that is right with one that is not.
     FileGroup.OTHER: 12,
 }
 """The last version that changed how each kind of file is commonly read or classified.
