@@ -13,8 +13,7 @@ from typing import Final
 from parsegate_local.pdf.geometry import around
 from parsegate_local.pdf.layout.blocks import Table
 from parsegate_local.pdf.layout.lines import Line, level_groups
-from parsegate_local.pdf.tables.crowded_cells import cells_of
-from parsegate_local.pdf.tables.phrases import is_amount
+from parsegate_local.pdf.tables.phrases import cells_of, is_amount
 
 _MIN_GAP_COLUMNS: Final = 2
 """One space is within a phrase."""

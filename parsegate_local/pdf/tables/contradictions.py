@@ -34,13 +34,11 @@ def is_contradicted(table: Table) -> bool:
             or _has_labels_of_later_rows(table)
         )
     return (
-        any(map(_has_stack_beside_labels, table.rows[1:]))
-        or any(map(_has_level_stacks, table.rows))
+        any(map(_has_level_stacks, table.rows))
         or any(map(_has_several_columns, table.lines))
         or _has_cut_phrase(table)
         or _has_line_of_later_row(table)
         or _has_phrase_in_other_column(table)
-        or _has_group_headers(table)
     )
 
 
@@ -66,13 +64,6 @@ def _is_stack(cell: list[Line]) -> bool:
 def _has_level_stacks(row: list[list[Line]]) -> bool:
     """Whether a row holds several: it has stacks of amounts side by side."""
     return sum(map(_is_stack, row)) > 1
-
-
-def _has_stack_beside_labels(row: list[list[Line]]) -> bool:
-    """Whether a stack of amounts ends level with the lines of another cell, which then are not one wrapped text."""
-    ends = [cell[-1] for cell in row if len(cell) > 1]
-    stacks = filter(_is_stack, row)
-    return any(end is not stack[-1] and are_level(end, stack[-1]) for stack in stacks for end in ends)
 
 
 def _has_labels_of_later_rows(table: Table) -> bool:
@@ -161,13 +152,3 @@ def _has_phrase_in_other_column(table: Table) -> bool:
                 if core and not phrase.shares_column(core) and any(map(phrase.shares_column, filled)):
                     return True
     return False
-
-
-def _has_group_headers(table: Table) -> bool:
-    """Whether the first row has titles that are centred over groups of columns. Each would name only one column."""
-    if len(table.rows) < 2:
-        return False
-    first, second, *_ = table.rows
-    is_titled = [bool(upper) for upper, lower in zip(first[1:], second[1:], strict=True) if upper or lower]
-    titles_after_holes = sum(title and not before for before, title in pairwise(is_titled))
-    return titles_after_holes > 1

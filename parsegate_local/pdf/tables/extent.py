@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import chain, pairwise, takewhile
 from statistics import median
 from typing import Final
 
@@ -23,6 +23,8 @@ _MAX_PAIR_GAP_EM: Final = 1.5
 """Two texts that are further above a wide table are more likely the header of the page."""
 _MAX_WRAP_GAP_EM: Final = 0.8
 """Between the lines of a cell."""
+_MAX_TITLE_GAP_EM: Final = 1.0
+"""The title of a group of columns may have a rule under it."""
 _MAX_LONE_LINES: Final = 4
 """Between two rows there may be the title of a section, or the rest of a wrapped cell."""
 _MAX_BASELINE_SHIFT_EM: Final = 0.2
@@ -73,6 +75,12 @@ class Surroundings:
             yield from row
             edge = around([edge, *row])
 
+    def titles_above(self, own: set[Line]) -> list[Line]:
+        """Return the lines close above a table's values that name them, such as the period of its figures."""
+        rows = takewhile(lambda row: len(row) == 1, self._adjacent_rows(own, is_above=True))
+        lone = takewhile(lambda line: line not in self.barriers and not _CAPTION.match(line.text), chain(*rows))
+        return _top_of_header(lone, around(own), max(self._rows(own), key=len))
+
     def in_order(self, lines: set[Line]) -> list[Line]:
         """Return lines in the page's order. That of a set differs from run to run."""
         return [line for line in self.lines if line in lines]
@@ -95,11 +103,15 @@ class Surroundings:
         return found
 
     def _rows_beyond(self, own: set[Line], *, is_above: bool) -> set[Line]:
-        fullest = max(self._rows(own), key=len)
+        rows = self._rows(own)
+        fullest = max(rows, key=len)
+        is_above_header = is_above and len(rows[0]) > 2 and not any(map(is_amount, rows[0]))
         found: set[Line] = set()
         lone: list[Line] = []
         for row in self._adjacent_rows(own, is_above=is_above):
             if any(line in self.barriers or _is_outside_text(line, fullest) for line in row):
+                break
+            if is_above_header and _is_label_with_value(row, fullest):
                 break
             if _is_row(row, fullest, is_above=is_above):
                 found.update(lone, row)
@@ -156,6 +168,12 @@ def _is_outside_text(line: Line, fullest: list[Line]) -> bool:
     return is_long(line) and is_from_first_column and covered(line, fullest[1:]) > 0 and not _has_cells(line)
 
 
+def _is_label_with_value(row: list[Line], fullest: list[Line]) -> bool:
+    """Whether a label is followed by an amount that ends before a table's second column begins."""
+    phrases = phrases_of(row)
+    return len(phrases) > 1 and is_amount(phrases[1]) and phrases[1].right < fullest[1].left
+
+
 def _has_cells(line: Line) -> bool:
     return len(phrases_of([line])) > 2 and not is_loose(line)
 
@@ -174,11 +192,11 @@ def _is_row(row: list[Line], fullest: list[Line], *, is_above: bool) -> bool:
     return has_value or 2 * len(in_columns) > max(len(fullest), 2)
 
 
-def _top_of_header(lone: list[Line], header: Box, fullest: list[Line]) -> list[Line]:
+def _top_of_header(lone: Iterable[Line], header: Box, fullest: list[Line]) -> list[Line]:
     """Return the lines that begin a header's tallest cell, or name a group of its columns."""
     found = []
     for line in lone:
-        if line.left < fullest[0].right or line.gap_down(header) > _MAX_WRAP_GAP_EM * line.size:
+        if line.left < fullest[0].right or line.gap_down(header) > _MAX_TITLE_GAP_EM * line.size:
             break
         found.append(line)
         header = around([header, line])

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 from itertools import pairwise
 from typing import Final
 
+from parsegate_local.pdf.layout.gaps import is_loose
 from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, line_of
 from parsegate_local.pdf.layout.words import Word
 
@@ -20,6 +21,8 @@ _MIN_LONG_WIDTH_EM: Final = 10.0
 _MIN_LONG_WORDS: Final = 4
 _MIN_UNSPACED_LETTERS: Final = 10
 """Of a long line in a script that has no spaces."""
+_MIN_LOWER_CASE_SHARE: Final = 0.3
+"""Of a sentence's words, also in German. A row of titles has fewer."""
 _MAX_UNIT_LETTERS: Final = 3
 """A figure may have a short unit or currency, such as kg or USD."""
 
@@ -46,6 +49,21 @@ def phrases_of(lines: Iterable[Line]) -> list[Line]:
             groups[-1].append(word)
         phrases += map(line_of, groups)
     return phrases
+
+
+def cells_of(lines: Iterable[Line]) -> list[Line]:
+    """Divide a table's lines into the texts that each need a place of their own."""
+    cells = []
+    for line in lines:
+        unmarked = line_of(line.words)  # A dash or number before a text may be a cell, and not its bullet.
+        cells += [line] if _is_justified(line) else phrases_of([unmarked])
+    return cells
+
+
+def _is_justified(line: Line) -> bool:
+    lower_case = sum(word.text.islower() for word in line.words)
+    is_sentence = is_long(line) and lower_case >= _MIN_LOWER_CASE_SHARE * len(line.words)
+    return is_sentence and not line.marker and is_loose(line)
 
 
 def _widest_space(last: Word, word: Word) -> float:

@@ -20,6 +20,8 @@ from parsegate_local.pdf.tables.prose import find_paragraphs, has_prose_in_colum
 _MAX_WORDS: Final = 10_000
 """Bounds the work. A page of small print has a third as many."""
 
+_Replacements = dict[Block | Table, list[Block | Table]]
+
 
 def with_aligned_text(parts: Sequence[Block | Table], verified: Collection[Table], body: Box) -> list[Block | Table]:
     """Return a page's parts with aligned text in place of its false tables. They have the same words, once each.
@@ -43,15 +45,13 @@ def with_aligned_text(parts: Sequence[Block | Table], verified: Collection[Table
     for table in unverified:
         if table in sound or table not in result:
             continue
-        if replacement := _replacement(table, result, page, is_false=table in false):
-            result = _replace(result, table, replacement)
+        if replacements := _replacements(table, result, page, is_false=table in false):
+            result = _replace(result, replacements)
     return result
 
 
-def _replacement(
-    table: Table, parts: list[Block | Table], page: Surroundings, *, is_false: bool
-) -> list[Block | Table]:
-    """Return what to write for a table and the text that belongs to it. Nothing if it stays as it is."""
+def _replacements(table: Table, parts: list[Block | Table], page: Surroundings, *, is_false: bool) -> _Replacements:
+    """Return what to write for a table, and for each other piece of it. Nothing if it stays as it is."""
     own = _lines_of(table, page)
     prose = passing_columns(own, page.paragraphs)
     cells = set(own).difference(*prose)
@@ -61,20 +61,24 @@ def _replacement(
     if not (is_false or prose or absorbed):
         missed = set(words_of(region)).difference(words_of(table.lines))
         if not missed:
-            return []
+            return {}
         if completed := with_missed_rows(table, lines_of(missed)):
-            return [completed]
-    for other in absorbed:
-        unclaimed = page.in_order(set(_lines_of(other, page)).difference(*prose))
-        prose += passing_columns(unclaimed, page.paragraphs)
+            return {table: [completed]}
+    replacements: _Replacements = {}
     cells = region.difference(*prose)
+    for other in absorbed:
+        unclaimed = page.in_order(cells.intersection(_lines_of(other, page)))
+        columns = passing_columns(unclaimed, page.paragraphs)
+        cells.difference_update(*columns)
+        replacements[other] = _in_reading_order([], columns)  # Its prose keeps its place among the page's.
     if cells:
         taken = region.union(*(_lines_of(other, page) for other in others))
-        cells.update([line for line in page.wrapped_ends(cells) if line not in taken])
+        cells.update([line for line in (*page.titles_above(cells), *page.wrapped_ends(cells)) if line not in taken])
     lines = page.in_order(cells)
     if has_prose_in_columns(lines, page.paragraphs):
-        return []
-    return _in_reading_order(lines, prose)
+        return {}
+    replacements[table] = _in_reading_order(lines, prose)
+    return replacements
 
 
 def _lines_of(table: Table, page: Surroundings) -> list[Line]:
@@ -110,13 +114,13 @@ def _touches(part: Block | Table, words: set[Word]) -> bool:
     return not words.isdisjoint(words_of(part.lines))
 
 
-def _replace(parts: list[Block | Table], table: Table, replacement: list[Block | Table]) -> list[Block | Table]:
-    """Put the replacement in the table's place, and take its words out of the other parts."""
-    words = {word for part in replacement for word in words_of(part.lines)}
+def _replace(parts: list[Block | Table], replacements: _Replacements) -> list[Block | Table]:
+    """Put each replacement in its table's place, and take its words out of the other parts."""
+    words = {word for replacement in replacements.values() for part in replacement for word in words_of(part.lines)}
     result: list[Block | Table] = []
     for part in parts:
-        if part is table:
-            result += replacement
+        if part in replacements:
+            result += replacements[part]
         elif not _touches(part, words):
             result.append(part)
         elif isinstance(part, Block):

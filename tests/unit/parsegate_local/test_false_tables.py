@@ -134,11 +134,43 @@ def test_a_phrase_that_a_cell_cuts_is_whole_again(read):
 def test_titles_of_groups_of_columns_stay_over_their_middle(read):
     lefts = (60, 150, 200, 250, 320, 370, 420)
     rows = [("", "", "Men", "", "", "Women", ""), ("Year", *"ABCDEF"), ("2020", *"123456"), ("2021", *"654321")]
-    page = read(drawn(rows, lefts=lefts), found(range(5), (*(left - 5 for left in lefts), 470)))
+    page = read(drawn(rows, lefts=lefts), found(range(1, 5), (*(left - 5 for left in lefts), 470)))
 
     groups, titles, *_ = fenced(page).split("\n")
     assert groups.index("Men") == titles.index("B")
     assert groups.index("Women") == titles.index("E")
+
+
+def test_a_title_over_the_values_is_fenced_with_them(read):
+    page = read(text(300, TOP - PITCH, "First quarter") + drawn([HEADER, *BODY]), found([0, 1, 3, 5]))
+
+    title, header, *_ = fenced(page).split("\n")
+    assert title.index("First quarter") == header.index("Price")
+
+
+@pytest.mark.parametrize(("left", "line"), [(60, "Sales by region"), (300, "Table 3. Sales")])
+def test_a_heading_or_caption_stays_above_the_fence(read, left, line):
+    page = read(text(left, TOP - PITCH, line) + drawn([HEADER, *BODY]), found([0, 1, 3, 5]))
+
+    assert_aligned(fenced(page), [HEADER, *BODY])
+
+
+def test_labels_with_values_above_a_header_leave_the_table_a_table(read):
+    summary = drawn([("Shops", "21"), ("Reporting", "20")], top=TOP - 2 * PITCH, lefts=(60, 150))
+
+    assert only_table(read(summary + drawn([HEADER, *BODY]), found(range(6)))) == [HEADER, *BODY]
+
+
+def test_a_row_of_years_above_a_header_belongs_to_the_table(read):
+    years = drawn([("Year", "2022", "", "2023")], top=TOP - PITCH)
+
+    assert fenced(read(years + drawn([HEADER, *BODY]), found(range(6)))).split()[:3] == ["Year", "2022", "2023"]
+
+
+def test_a_struck_amount_is_still_marked_in_the_fence(read):
+    stroke = box(400, TOP + PITCH - 3.5, 28, 0.5)
+
+    assert "~~54.00~~" in fenced(read(drawn([HEADER, *BODY]) + stroke, found([0, 1, 3, 5])))
 
 
 def test_a_missed_header_and_last_row_join_a_sound_table(read):
@@ -170,6 +202,13 @@ def test_labels_without_rules_between_them_keep_their_rows(read):
     assert_aligned(fenced(page), [HEADER, *BODY])
 
 
+def test_a_line_that_belongs_to_the_next_row_does_not_stay_in_the_cell_above(read):
+    wrapped = text(60, TOP + 3 * PITCH - 11, "Far")
+    drawing = drawn([HEADER, BODY[0]]) + wrapped + drawn(BODY[2:], top=TOP + 3 * PITCH)
+
+    assert "\n\nFar\nEast" in fenced(read(drawing, found([0, 1, 3, 4, 5])))
+
+
 def test_a_merged_cell_with_wrapped_text_stays_in_its_table(read):
     labels = ("Shops in the", "north and in", "the east of", "the country")
     rows = [HEADER, *((label, *row[1:]) for label, row in zip(labels, BODY, strict=True))]
@@ -195,6 +234,19 @@ def test_prose_beside_a_table_is_not_fenced(read):
 
     assert_aligned(fenced(page), [HEADER, *BODY])
     assert " ".join(PROSE[4:9]) in " ".join(page.text.split())
+
+
+def test_prose_beside_the_pieces_of_a_table_keeps_its_order(read):
+    prose = textwrap.wrap(" ".join([LEASE, RENT, LEASE]).lower(), 36)[:14]
+    rows = [HEADER, *BODY, *BODY]
+    column = lines(60, TOP - 4 * PITCH, prose[:4], pitch=PITCH) + lines(61, TOP, prose[4:9], pitch=PITCH)
+    column += lines(60, TOP + 5 * PITCH, prose[9:], pitch=PITCH)
+    edges = (55, 290, 375, 435, 495, 560)
+    page = read(column + drawn(rows, lefts=(300, 380, 440, 500)), found(range(6), edges), found(range(5, 10), edges))
+
+    aligned = fenced(page)
+    assert_aligned(aligned, rows)
+    assert page.text.replace(aligned, "").split() == " ".join(prose).split()
 
 
 def test_prose_in_the_columns_of_a_false_table_is_not_fenced(read):
