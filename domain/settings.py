@@ -30,7 +30,6 @@ from domain.config.proxies import Proxies, parse_proxy_hosts, proxy_variables
 from domain.config.safeguards import describe_misspelt_safeguards, is_local
 from domain.config.sources import (
     DEFAULT_DATA_DIR,
-    PREFIX,
     describe_invalid_setting,
     describe_unknown_names,
     read_dotenv,
@@ -602,8 +601,8 @@ def find_unknown_settings(environ: Mapping[str, str] | None = None, dotenv: Path
     """Return a message for each variable that has Parsegate's prefix but is not a setting, or resembles a safeguard."""
     variables = _read_variables(environ, dotenv)[0]
     slips = describe_misspelt_safeguards(variables, _known_names())
-    without_prefix = [error for name, error in slips.items() if not name.startswith(PREFIX)]
-    return describe_unknown_names(variables, _known_names()) + without_prefix
+    others = [name for name in variables if name not in slips]
+    return sorted([*describe_unknown_names(others, _known_names()), *slips.values()])
 
 
 def _read_variables(

@@ -12,6 +12,10 @@ from domain.spelling import canonical_name
 
 _MODE: Final = "PARSEGATE_MODE"
 _BUDGET: Final = "PARSEGATE_DAILY_BUDGET_USD"
+_BUDGET_ADVICE: Final = (
+    f"Remove it. The daily budget in dollars is {_BUDGET}, and 'parsegate budget set' sets other budgets."
+)
+"""A guessed name may have another period or unit, so renaming it could raise the budget."""
 _SAFEGUARDS: Final = (
     _MODE,
     _BUDGET,
@@ -32,10 +36,17 @@ def describe_misspelt_safeguards(variables: Mapping[str, str], known: Iterable[s
     names = {variant for name in known for variant in (name, f"{name}_FILE")}
     errors = {}
     for name, value in sorted(variables.items()):
-        meant = None if name in names else _find_meant_safeguard(name, value)
-        if meant is None or variables.get(meant) == value or is_read_elsewhere(name, variables):
+        if name in names or is_read_elsewhere(name, variables):
             continue
-        errors[name] = f"{name} is not a setting, and would be ignored. Rename it to {meant}, or remove it."
+        meant = _find_meant_setting(name, value, names)
+        if meant is not None:
+            advice = f"Rename it to {meant}, or remove it."
+        elif _is_guessed_budget(name, value):
+            meant, advice = _BUDGET, _BUDGET_ADVICE
+        else:
+            continue
+        if variables.get(meant) != value:
+            errors[name] = f"{name} is not a setting, and would be ignored. {advice}"
     return errors
 
 
@@ -44,20 +55,34 @@ def is_local(value: str) -> bool:
     return canonical_name(value, ["mock"]) == "mock"
 
 
-def _find_meant_safeguard(name: str, value: str) -> str | None:
-    stem = name.upper().removesuffix("_FILE")
+def _find_meant_setting(name: str, value: str, known: Iterable[str]) -> str | None:
+    """Return the setting that a variable which resembles a safeguard can be renamed to."""
+    stem = _stem(name)
     if _OTHER_WORDS.search(stem):
         return None
-    for safeguard in _SAFEGUARDS:
-        if _is_slip(stem, safeguard):
-            return f"{safeguard}_FILE" if name.upper().endswith("_FILE") else safeguard
-    # A guessed name, such as PARSEGATE_BUDGET, counts only with a value that fits.
-    words = stem.split("_") if stem.startswith(PREFIX) else []
-    if is_local(value) and ("MODE" in words or _is_slip(stem, "SERVICE_MODE")):
+    candidates = [*_SAFEGUARDS, *sorted(known)] if _is_guessed_budget(name, value) else _SAFEGUARDS
+    for setting in candidates:
+        if _is_slip(stem, setting):
+            return f"{setting}_FILE" if name.upper().endswith("_FILE") else setting
+    if is_local(value) and ("MODE" in _words(stem) or _is_slip(stem, "SERVICE_MODE")):
         return _MODE
-    if _DOLLARS.fullmatch(value) and any(_is_slip(word, "BUDGET") for word in words):
-        return _BUDGET
     return None
+
+
+def _is_guessed_budget(name: str, value: str) -> bool:
+    """A guessed name, such as PARSEGATE_BUDGET, counts only with a value that fits."""
+    stem = _stem(name)
+    if _OTHER_WORDS.search(stem) or not _DOLLARS.fullmatch(value):
+        return False
+    return any(_is_slip(word, "BUDGET") for word in _words(stem))
+
+
+def _stem(name: str) -> str:
+    return name.upper().removesuffix("_FILE")
+
+
+def _words(stem: str) -> list[str]:
+    return stem.split("_") if stem.startswith(PREFIX) else []
 
 
 def _is_slip(given: str, right: str) -> bool:

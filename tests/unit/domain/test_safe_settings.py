@@ -4,7 +4,7 @@ import pytest
 from click.testing import CliRunner
 
 from domain.errors import BadSetting
-from domain.settings import Mode, read_settings
+from domain.settings import Mode, find_unknown_settings, read_settings
 from parsegate.cli import cli
 from tests.support.commands.parse_fixtures import in_tmp_path  # noqa: F401
 
@@ -33,6 +33,8 @@ def error_of(command, **variables):
         ("PARSEGATE_DAILY_BUDGET", "0.01", "PARSEGATE_DAILY_BUDGET_USD"),
         ("PARSEGATE_BUGDET", "$5", "PARSEGATE_DAILY_BUDGET_USD"),
         ("PARSEGATE_MONTHLY_BUDGET_USD", "50", "PARSEGATE_DAILY_BUDGET_USD"),
+        ("PARSEGATE_DAILY_BUDGET_US", "0.01", "Rename it to PARSEGATE_DAILY_BUDGET_USD"),
+        ("PARSEGATE_BUDGET_THRESHOLD", "80", "Rename it to PARSEGATE_BUDGET_THRESHOLDS"),
         ("PARSEGATE_ROUTNG", "auto", "PARSEGATE_ROUTING"),
         ("PARSEGATE_DATADIR", "data", "PARSEGATE_DATA_DIR"),
         ("PARSEGATE_DATABASE_URI_FILE", "url.txt", "PARSEGATE_DATABASE_URL_FILE"),
@@ -45,6 +47,15 @@ def test_a_name_that_resembles_a_safeguard_stops_the_command(name, value, meant)
     assert name in error
     assert meant in error
     assert value not in error
+
+
+@pytest.mark.parametrize("name", ["PARSEGATE_MONTHLY_BUDGET_USD", "PARSEGATE_DAILY_BUDGET_CREDITS"])
+def test_a_budget_of_another_period_or_unit_is_not_to_be_renamed(name):
+    error = error_of("parse a.txt", **{name: "100"})
+
+    assert "parsegate budget set" in error
+    assert "Rename" not in error
+    assert find_unknown_settings({name: "100"}, None) == [error]
 
 
 @pytest.mark.parametrize(
