@@ -187,6 +187,28 @@ def test_the_flag_buys_a_file_whose_paid_job_was_retried_in_local_mode(any_site,
     any_site.assert_bought(content)
 
 
+def test_a_redo_refuses_under_local_settings_unless_it_is_a_dry_run(any_site):
+    content = write("in/a.pdf")
+    any_site.restart(KEYLESS)
+    any_site.parse()
+    any_site.restart(LIVE)
+
+    any_site.command("jobs", "redo", "--yes", status=1, **LOCAL_SETTING)
+    any_site.command("jobs", "redo", "--yes", "--dry-run", **LOCAL_SETTING)
+    any_site.assert_nothing_was_sent()
+
+    any_site.command("jobs", "redo", "--yes")
+    any_site.finish_jobs()
+    any_site.assert_bought(content)
+
+
+def test_a_redo_with_upload_local_overrides_local_settings(any_site, chosen):
+    any_site.command("jobs", "redo", "--upload-local", "--since", "30d", "--yes", **LOCAL_SETTING)
+    any_site.finish_jobs()
+
+    any_site.assert_bought(chosen)
+
+
 def test_the_folder_collects_what_a_redo_has_bought(any_site, chosen):
     any_site.command("jobs", "redo", "--upload-local", "--since", "30d", "--yes")
     any_site.finish_jobs()
