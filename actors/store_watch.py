@@ -8,14 +8,15 @@ import sys
 import threading
 from collections.abc import Iterator
 from concurrent.futures import Future, wait
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final
 
 from actors.roles import Role
 from domain.clock import boot_seconds
 from domain.errors import BadSetting, StoreUnavailable
 from domain.settings import Settings
-from models.db.database import close_connection
+from models.db.database import close_connection, is_postgres
+from models.db.startup import store_url
 from models.storage.file_sample import sample_files
 from models.storage.guard import MarkGuard
 from models.storage.mark import (
@@ -24,10 +25,11 @@ from models.storage.mark import (
     describe_store,
     make_first_mark,
     needs_mark,
+    read_mark,
     renew_mark,
 )
 from models.storage.remote.watchdog import in_thread
-from models.storage.store import REQUEST_PATIENCE_S, UNGUARDED, WORKER_PATIENCE_S, StoreGuard
+from models.storage.store import REQUEST_PATIENCE_S, UNGUARDED, WORKER_PATIENCE_S, Store, StoreGuard
 
 FIRST_CHECK_S: Final = 5.0
 """How long a folder may take to answer at the start. A network share can hang for good."""
@@ -69,6 +71,20 @@ def watching_store(settings: Settings, role: Role) -> Iterator[StoreGuard]:
     finally:
         stop.set()
         thread.join(INTERVAL_S)
+
+
+def mark_before_paying(settings: Settings) -> None:
+    """Make the first mark for a command's own server that is about to use the API key.
+
+    On SQLite, no other process may ever run. The store must hold the earlier results, so one that is given for a single
+    run is not marked.
+    """
+    if is_postgres() or not needs_mark(settings) or read_mark() is not None:
+        return
+    store = Store(store_url(settings), spool=settings.data_dir)
+    with suppress(StoreUnavailable):  # The store's other checks report that.
+        if sample_files(store).is_held:
+            make_first_mark(store)
 
 
 class StoreWatch:

@@ -56,7 +56,7 @@ def check_database(settings: Settings) -> None:
     """
     if is_import_due() and (found := describe_unimported_data(settings)) is not None:
         problem, fix = found
-        raise BadSetting(f"{problem}. To move it, {fix}.")
+        raise BadSetting(f"Nothing was started. {problem}. To move it, {fix}.")
     warn_about_database(settings)
 
 

@@ -38,9 +38,22 @@ def create_data_dir(settings: Settings) -> None:
 
 
 def keep_out_of_git(folder: Path) -> None:
-    """Give a data directory a ``.gitignore``, unless it has one, is missing or is read-only."""
+    """Add the lines that a data directory's ``.gitignore`` lacks, unless the directory is missing or read-only."""
+    path = folder / ".gitignore"
+    with suppress(OSError):
+        is_new = not path.exists()
+        text = "" if is_new else path.read_text(errors="replace")
+        missing = [pattern for pattern in _git_patterns(folder, is_new=is_new) if pattern not in text.splitlines()]
+        if not missing:
+            return
+        separator = "\n" if text else ""  # Its last line may lack a line break.
+        with path.open("a") as file:
+            file.write(separator + "\n".join(["# Parsegate keeps secrets and documents here.", *missing, ""]))
+
+
+def _git_patterns(folder: Path, *, is_new: bool) -> list[str]:
+    if folder.name == DEFAULT_DATA_DIR:
+        return ["*"]
     # A directory that the user named may hold the user's files too, as with `PARSEGATE_DATA_DIR=.`.
-    own_names = [f"/{name}" for name in INTERNAL_NAMES] + [f"/{name}*" for name in DATABASE_FILES]
-    patterns = ["*"] if folder.name == DEFAULT_DATA_DIR else ["/.gitignore", *own_names]
-    with suppress(OSError), (folder / ".gitignore").open("x") as file:
-        file.write("\n".join(["# Parsegate keeps secrets and documents here.", *patterns, ""]))
+    patterns = [f"/{name}" for name in INTERNAL_NAMES] + [f"/{name}*" for name in DATABASE_FILES]
+    return ["/.gitignore", *patterns] if is_new else patterns

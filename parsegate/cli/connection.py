@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from dataclasses import dataclass, field
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 import click
 import httpx
@@ -22,6 +23,7 @@ RESPONSE_TIMEOUT_S: Final = 20.0
 UPLOAD_TIMEOUT_S: Final = 60.0
 MAX_RETRIES: Final = 2
 """Few, because a person is waiting."""
+LOOPBACK_HOSTS: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 
 
 @dataclass(frozen=True)
@@ -44,6 +46,21 @@ def find_server(settings: Settings) -> Server:
     configured = settings.client_token
     token = read_line(settings.data_dir / TOKEN_FILE) if configured is None else configured.get_secret_value()
     return Server(url, token or None, settings.client_url is not None)
+
+
+def uses_server_of_data_dir(settings: Settings) -> bool:
+    """Whether `find_server` gives the server that runs on the data folder, also if a setting names it."""
+    recorded = read_line(settings.data_dir / URL_FILE)
+    # The file outlasts its server, and another one may have the port by now. With RabbitMQ, `up` holds no lock.
+    may_be_running = is_locked(settings.data_dir) or settings.amqp_url is not None
+    if not recorded or not may_be_running:
+        return False
+    return settings.client_url is None or _address(settings.client_url) == _address(recorded)
+
+
+def _address(url: str) -> tuple[str | None, int | None]:
+    parts = urlsplit(url)
+    return "localhost" if parts.hostname in LOOPBACK_HOSTS else parts.hostname, parts.port
 
 
 def connect(

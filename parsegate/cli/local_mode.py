@@ -10,7 +10,8 @@ import click
 
 from domain.errors import BadSetting
 from domain.settings import Mode, Settings
-from parsegate.cli.connection import call
+from parsegate.cli.connection import call, uses_server_of_data_dir
+from parsegate.runtime.second_ledger import describe_local_reach
 from parsegate_client import Client
 
 MAX_LOOKUP_VALUES: Final = 1000
@@ -86,6 +87,13 @@ class CommandMode:
         if self.given is not None:
             return {"mode": self.given.value}
         return {"keep_local": True} if self.is_local_by_choice else {}
+
+
+def describe_unshared_choice(mode: CommandMode, settings: Settings, status: Mapping[str, Any]) -> str | None:
+    """The warning for a choice of local mode that another data directory with this API key will not know."""
+    if not mode.is_local_by_choice or status["simulator"] or not uses_server_of_data_dir(settings):
+        return None
+    return describe_local_reach(settings)
 
 
 @dataclass

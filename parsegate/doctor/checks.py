@@ -15,6 +15,7 @@ import peewee
 import psycopg
 
 import parsegate_client
+from actors.data_set import identify_provider
 from domain.config.proxies import Proxies
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE, read_dotenv, redact_url
 from domain.errors import ADD_CREDITS, NO_CREDITS, BadSetting, ParsegateError, StoreUnavailable
@@ -53,6 +54,7 @@ from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import DeadlineTransport
 from parsegate.runtime.data_folder import check_database_file, read_line, read_secret_keys, with_secret_key
 from parsegate.runtime.local_work import describe_leaving_work
+from parsegate.runtime.second_ledger import SecondLedger, check_key_use
 from parsegate_client.certificates import VERIFY_FAILED
 from parsegate_local.pdf.tessdata import choose_languages, find_program, install_command, installed_languages
 from parsegate_local.pool import ParserPool
@@ -122,6 +124,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         yield Finding("mode", True, f"{name} ({running['source']}), reported by the local 'parsegate up'")
     else:
         yield Finding("mode", True, f"{mode_name(mode.mode.value)} ({mode.source})")
+    yield from _check_key_use(settings, has_server=mode_response is not None)
     yield from check_store(settings, has_database=reachable.ok)
     yield _check_prices(settings, discrepancies, is_trial=has_trial_data, ask_gateway=mode_response is not None)
     yield _check_ocr(settings)
@@ -143,6 +146,19 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         current_mode = mode.mode if running is None else Mode(running["mode"])
         fix = "check LLAMA_CLOUD_BASE_URL and the network"
         yield run_check("provider", lambda: _check_provider(settings, current_mode), fix)
+
+
+def _check_key_use(settings: Settings, *, has_server: bool) -> Iterator[Finding]:
+    """Fail if `up` would stop at a second ledger. Only warn in local mode, or beside a server that needs no start."""
+    try:
+        check_key_use(settings)
+    except SecondLedger as refusal:
+        with suppress(ParsegateError):  # The check of the provider reports that.
+            if identify_provider(settings).data_set is DataSet.TRIAL:
+                return
+        can_work = has_server or settings.names_local_mode
+        message = f"{refusal}\nUntil then, nothing here uses the key."
+        yield Finding("data directory", can_work, message, is_warning=can_work)
 
 
 def _check_prices(settings: Settings, discrepancies: int, *, is_trial: bool, ask_gateway: bool) -> Finding:

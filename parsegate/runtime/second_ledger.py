@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from hashlib import sha256
 from pathlib import Path
-from typing import Final, TextIO
+from typing import Final, Literal, TextIO
 
 from domain.config.home_paths import find_home
 from domain.config.sources import MADE_BY_DEFAULT_FILE, USED_KEYS_FILE
@@ -31,10 +31,20 @@ class SecondLedger(BadSetting):
 
 
 def check_key_use(settings: Settings) -> None:
-    """Raise `SecondLedger` if this data directory may not use the API key."""
-    if (fingerprint := _fingerprint(settings)) is not None:
-        with _locked_note() as note:
-            _refuse_second_ledger(settings, fingerprint, _read_folders(note))
+    """Raise `SecondLedger` if this data directory may not use the API key. It writes nothing."""
+    if (other := _read_other_ledger(settings)) is not None:
+        raise _refusal(settings, other)
+
+
+def describe_local_reach(settings: Settings) -> str | None:
+    """The warning for a local run whose choices the API key's data directory would not know."""
+    if (other := _read_other_ledger(settings)) is None:
+        return None
+    return (
+        f"warning: Local mode and the tag local-only are remembered only in {settings.data_dir.resolve()}. This API "
+        f"key is used with the data directory {other}, and a run there would upload these files. To keep them local "
+        f"there too, repeat this command, with a new folder for any -o, after: {_export(other)}"
+    )
 
 
 def record_key_use(settings: Settings) -> None:
@@ -42,9 +52,10 @@ def record_key_use(settings: Settings) -> None:
     if (fingerprint := _fingerprint(settings)) is None:
         return
     folder = settings.data_dir.resolve()
-    with _locked_note() as note:
+    with _locked_note(may_create=True) as note:
         folders = _read_folders(note)
-        _refuse_second_ledger(settings, fingerprint, folders)
+        if (other := _find_other_ledger(settings, fingerprint, folders)) is not None:
+            raise _refusal(settings, other)
         if not _has_used(folder, fingerprint):
             with suppress(OSError), open(folder / USED_KEYS_FILE, "a", opener=_open_private) as used:
                 print(fingerprint, file=used)
@@ -60,19 +71,34 @@ def _fingerprint(settings: Settings) -> str | None:
     return sha256(b"parsegate used key:" + os.fsencode(settings.api_key.get_secret_value())).hexdigest()
 
 
-def _refuse_second_ledger(settings: Settings, fingerprint: str, folders: list[Path]) -> None:
+def _read_other_ledger(settings: Settings) -> Path | None:
+    if (fingerprint := _fingerprint(settings)) is None:
+        return None
+    with _locked_note(may_create=False) as note:
+        return _find_other_ledger(settings, fingerprint, _read_folders(note))
+
+
+def _find_other_ledger(settings: Settings, fingerprint: str, folders: list[Path]) -> Path | None:
+    """Return the directory that has used the key, if this one was or will be made by default, and has not."""
     own = settings.data_dir.resolve()
-    is_by_default = not settings.data_dir_is_set and os.path.exists(own / MADE_BY_DEFAULT_FILE)
-    if not is_by_default or _has_used(own, fingerprint):
-        return
-    other = next((folder for folder in folders if _has_used(folder, fingerprint)), None)
-    if other is not None:
-        raise SecondLedger(
-            f"This API key is already used with the data directory {other}. A second one here would have a budget of "
-            "its own, pay for the same pages again, and not know which files must stay local. Set one of these:\n"
-            f"  PARSEGATE_DATA_DIR={shlex.quote(str(other))}  # to share that one\n"
-            f"  PARSEGATE_DATA_DIR={shlex.quote(str(own))}  # to keep this one apart"
-        )
+    is_by_default = os.path.exists(own / MADE_BY_DEFAULT_FILE) or not os.path.exists(own)
+    if settings.data_dir_is_set or not is_by_default or _has_used(own, fingerprint):
+        return None
+    return next((folder for folder in folders if _has_used(folder, fingerprint)), None)
+
+
+def _refusal(settings: Settings, other: Path) -> SecondLedger:
+    return SecondLedger(
+        f"This API key is already used with the data directory {other}. A second one here would have a budget of "
+        "its own, pay for the same pages again, and not know which files must stay local. To share that one:\n"
+        f"  {_export(other)}\n"
+        "Or, to keep this one apart:\n"
+        f"  {_export(settings.data_dir.resolve())}"
+    )
+
+
+def _export(folder: Path) -> str:
+    return f"export PARSEGATE_DATA_DIR={shlex.quote(str(folder))}"
 
 
 def _has_used(folder: Path, fingerprint: str) -> bool:
@@ -80,14 +106,16 @@ def _has_used(folder: Path, fingerprint: str) -> bool:
 
 
 @contextmanager
-def _locked_note() -> Iterator[TextIO | None]:
-    """Yield the note, open for reading and appending. Yield None if it cannot be written."""
+def _locked_note(*, may_create: bool) -> Iterator[TextIO | None]:
+    """Yield the note, open for reading and writing. Yield None if it is missing or cannot be written."""
     with ExitStack() as stack:
         note = None
         if (path := _note_path()) is not None:
             with suppress(OSError):
-                path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-                note = stack.enter_context(open(path, "a+", errors="replace", opener=_open_private))
+                if may_create:
+                    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+                mode: Literal["a+", "r+"] = "a+" if may_create else "r+"
+                note = stack.enter_context(open(path, mode, errors="replace", opener=_open_private))
                 fcntl.flock(note, fcntl.LOCK_EX)
         yield note
 

@@ -24,6 +24,7 @@ from actors.registry import declare_actors
 from actors.roles import Role
 from actors.scheduler.retention import apply_retention
 from actors.startup import build_context, check_parsers, close_context, store_configured_mode
+from actors.store_watch import mark_before_paying
 from domain.config.servers import display_address
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE
 from domain.settings import Mode, Settings
@@ -141,8 +142,10 @@ def running_up(
                 print(running.url + (OFFLINE_MARK if is_offline else ""), file=lock, flush=True)
 
         def start_work() -> None:
-            if identity.data_set is not DataSet.TRIAL and not is_local:
+            uses_key = settings.api_key is not None and not is_local
+            if uses_key and identity.data_set is not DataSet.TRIAL:
                 record_key_use(settings)
+                mark_before_paying(settings)
             running.start_work()
             share()
 
@@ -154,7 +157,8 @@ def running_up(
 def _without_second_ledger(settings: Settings, provider: Provider, *, is_local: bool, is_command: bool) -> Settings:
     """Raise `SecondLedger`, or in local mode go on without the key, so that no later switch can use it.
 
-    A command records the key only when it starts to work, because a dry run uses none.
+    A command records the key only when it starts to work, because a dry run uses none. It has its own warning for
+    local mode, `describe_local_reach`.
     """
     if provider.data_set is DataSet.TRIAL:
         return settings

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -14,16 +15,19 @@ from domain.job.local_only import has_local_only_tag, with_local_only_tag
 from domain.job.non_documents import NON_DOCUMENT_WARNING
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.money import show_quote
+from parsegate.cli.connection import uses_server_of_data_dir
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.local_mode import (
     STAYS_LOCAL,
     CommandMode,
     KnownFiles,
     describe_kept,
+    describe_unshared_choice,
     find_known_files,
     read_status,
     record_choices,
 )
+from parsegate.cli.parse.joined_server import PlanPrice, keep_to_own_budget
 from parsegate_client import Client
 
 
@@ -51,11 +55,15 @@ def plan_submissions(
 
     Raises:
         BadSetting: the server is too old, or `upload_local` could have no effect.
-        RequestRejected: a file cannot be read.
+        RequestRejected: a file cannot be read, or the files exceed the command's own budget.
     """
-    mode = CommandMode.of(given, read_settings(), read_status(client), upload_local=upload_local)
+    settings = read_settings()
+    status = read_status(client)
+    mode = CommandMode.of(given, settings, status, upload_local=upload_local)
     if mode.overrides_server:
         click.echo(STAYS_LOCAL, err=True)
+    if (warning := describe_unshared_choice(mode, settings, status)) is not None:
+        click.echo(warning, err=True)
     shared = {**fields, **mode.fields}
     if given is not Mode.REAL or len(files) > 1:
         shared["documents_only"] = True
@@ -68,7 +76,35 @@ def plan_submissions(
     if mode.is_local_by_choice and not dry_run:
         # A repeated --document-id gets no new job, which would have recorded the choice.
         record_choices(client, sorted(set(hashes) - known.kept_local), fields.get("user_id"))
-    return _with_own_fields(zip(files, hashes, strict=True), shared, mode, known)
+    submissions = _with_own_fields(zip(files, hashes, strict=True), shared, mode, known)
+    billable = [(one.path, sha256) for one, sha256 in zip(submissions, hashes, strict=True) if not one.stays_local]
+    if billable and not mode.is_local and uses_server_of_data_dir(settings):
+        price = partial(_price, client, billable, shared)
+        keep_to_own_budget(client, settings, price, partial(click.echo, err=True), dry_run=dry_run)
+    return submissions
+
+
+def _price(
+    client: Client, files: Iterable[tuple[Path, str]], fields: Mapping[str, Any], with_routing: bool
+) -> PlanPrice:
+    """Price the files, each given with its hash, as ``parse`` would."""
+    from parsegate.cli.parse.actions import Action, Decision, Reason
+    from parsegate.cli.parse.fingerprints import Fingerprints
+    from parsegate.cli.parse.inputs import Input
+    from parsegate.cli.parse.manifest import Entry
+    from parsegate.cli.parse.plan import Task
+    from parsegate.cli.parse.quote import check_fields, is_routed, price_plan
+
+    sample = check_fields(client, fields)
+    decisions = {}
+    for path, sha256 in files:
+        name = click.format_filename(path.name)
+        item = Input(shown=str(path), source=str(path.absolute()), label=name, location=str(path))
+        fingerprints = Fingerprints(sha256, item.filename, fields, is_routed=is_routed(sample))
+        stat = path.stat()
+        task = Task(item, Entry(name, item.source, name), (stat.st_size, stat.st_mtime_ns), fingerprints)
+        decisions[task] = Decision(Action.SUBMIT, Reason.NO_JOB)
+    return price_plan(client, decisions, fields, sample, with_routing)
 
 
 def _note_non_documents(files: Sequence[Path]) -> None:

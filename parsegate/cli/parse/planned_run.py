@@ -7,7 +7,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from domain.errors import RequestRejected
 from domain.job.states import UNSENT, JobState
 from domain.money.amounts import from_credits
 from domain.settings import Mode, Settings
@@ -19,7 +18,7 @@ from parsegate.cli.parse.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.expired_documents import PRICE_MAY_RISE, find_needed_documents, has_expired
 from parsegate.cli.parse.full_disk import check_disks, naming_full_disks
 from parsegate.cli.parse.interruption import Interruption, uninterrupted
-from parsegate.cli.parse.joined_server import PlanPrice, find_own_budget
+from parsegate.cli.parse.joined_server import PlanPrice, keep_to_own_budget
 from parsegate.cli.parse.manifest import Manifest, Origin
 from parsegate.cli.parse.plan import Plan
 from parsegate.cli.parse.records import Job
@@ -95,26 +94,9 @@ class PlannedRun:
     _runner: Runner | None = None
 
     def check_own_budget(self, price: Callable[[bool], PlanPrice], *, dry_run: bool) -> None:
-        """Stop a run that a joined server would let exceed the command's daily budget. A dry run only says so.
-
-        Args:
-            price: prices the plan, with or without routing. Routing takes time, so it comes second.
-
-        Raises:
-            RequestRejected: with the reason `budget_exhausted`.
-        """
-        if not self.server.is_joined or not self._may_pay:
-            return
-        budget = find_own_budget(self.server.client, self._settings)
-        if budget is None or budget.covers(price(False)):
-            return
-        routed = price(True)
-        if budget.covers(routed):
-            return
-        if dry_run:
-            self._report.note(f"Without --dry-run, this command stops. {budget.describe_excess(routed)}")
-            return
-        raise RequestRejected(f"Nothing was submitted. {budget.describe_excess(routed)}", reason="budget_exhausted")
+        """`keep_to_own_budget`, if the run may pay on a joined server."""
+        if self.server.is_joined and self._may_pay:
+            keep_to_own_budget(self.server.client, self._settings, price, self._report.note, dry_run=dry_run)
 
     @property
     def _may_pay(self) -> bool:

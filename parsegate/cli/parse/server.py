@@ -24,9 +24,9 @@ from domain.job.states import FINAL, JobState
 from domain.settings import Mode, Settings
 from domain.telemetry.logs import configure_logs
 from models.storage.data_directory import create_data_dir
-from parsegate.cli.connection import UPLOAD_TIMEOUT_S, connect
+from parsegate.cli.connection import LOOPBACK_HOSTS, UPLOAD_TIMEOUT_S, connect, uses_server_of_data_dir
 from parsegate.cli.loading import loading_modules
-from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, post_in_batches, read_status
+from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, describe_unshared_choice, post_in_batches, read_status
 from parsegate.cli.parse.manifest import Origin
 from parsegate.cli.parse.records import Job
 from parsegate.runtime.data_folder import OFFLINE_MARK, is_locked, read_line, wait_for_lock
@@ -40,7 +40,6 @@ START_POLL_S: Final = 0.1
 MAX_RETRIES: Final = 6
 """Enough for a long run to outlast a restart of the server."""
 _GONE: Final = (404, 410)
-_LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 Note = Callable[[str], None]
 Start = Callable[[], contextlib.AbstractContextManager["OwnServer"]]
 
@@ -61,7 +60,7 @@ class Server:
         mode: that of this command's submissions.
         has_key: its gateway has an API key. Another server's workers may have one even if it has none.
         own: set if this command runs it.
-        is_joined: another process runs it on this command's data folder, and no setting names it.
+        is_joined: another process runs it on this command's data folder.
     """
 
     client: Client
@@ -151,7 +150,6 @@ def open_server(
     with contextlib.ExitStack() as stack:
         name = str(settings.data_dir.resolve())
         own = None
-        is_joined = False
         if settings.client_url is not None:
             name = redact_url(settings.client_url)
         elif settings.client_token is None and settings.amqp_url is None:
@@ -160,12 +158,13 @@ def open_server(
             own_mode = mode if override is None else Mode.MOCK
             start = partial(_embedded_stack, settings, simulator=simulator, note=note, mode=own_mode)
             own = stack.enter_context(_local_server(settings.data_dir, start, note, own_mode))
-            is_joined = own is None
         client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
         status = read_status(client)
         command_mode = CommandMode.of(mode, settings, status, upload_local=upload_local)
         if command_mode.overrides_server and override is None:
             note(STAYS_LOCAL)
+        if (warning := describe_unshared_choice(command_mode, settings, status)) is not None:
+            note(warning)
         provider_origin, parser = _describe_provider(status)
         origin = provider_origin
         if command_mode.is_local:
@@ -190,7 +189,7 @@ def open_server(
             mode=command_mode,
             has_key=status["provider"] is not None,
             own=own,
-            is_joined=is_joined,
+            is_joined=own is None and uses_server_of_data_dir(settings),
         )
 
 
@@ -219,7 +218,7 @@ def _describe_provider(status: Mapping[str, Any]) -> tuple[Origin, str]:
         return Origin.SIMULATOR, "the simulator, so nothing is charged"
     # A gateway may have no API key, and then does not know its workers' provider.
     provider = status["provider"] or "LlamaParse"
-    return Origin.LOOPBACK_PROVIDER if urlsplit(provider).hostname in _LOOPBACK else Origin.PROVIDER, provider
+    return Origin.LOOPBACK_PROVIDER if urlsplit(provider).hostname in LOOPBACK_HOSTS else Origin.PROVIDER, provider
 
 
 @contextlib.contextmanager

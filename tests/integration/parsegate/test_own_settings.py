@@ -6,7 +6,10 @@ from pathlib import Path
 
 import httpx
 import pytest
+from click.testing import CliRunner
 
+from parsegate.cli import cli
+from parsegate_client import Client
 from tests.support.commands.parse import at_noon, job_states, parse, pdf, real, run
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.system.processes import Program
@@ -90,6 +93,75 @@ def test_the_own_budget_is_compared_with_the_price_after_routing(simulator, star
     parse("a.pdf", "-o", "out", *TIER, environment=TWO_PAGES | ROUTING)
 
     assert billed_pages(simulator) == 1
+
+
+def test_submit_keeps_to_the_own_budget_after_routing(simulator, start_server):
+    start_server()
+    write_mixed("a.pdf")
+    Path("copy.pdf").write_bytes(Path("a.pdf").read_bytes())
+    one_page = {BUDGET: "0.00375"}
+    command = ("submit", "a.pdf", "copy.pdf", *TIER, "--wait")
+
+    dry = run(one_page, *command, "--dry-run", "--json")
+    assert (dry.returncode, BUDGET in dry.stderr, len(json.loads(dry.stdout)["files"])) == (0, True, 2)
+    assert (run(one_page, *command).returncode, job_states()) == (1, [])
+
+    run(one_page | ROUTING, *command).check_returncode()
+    assert billed_pages(simulator) == 1
+
+
+def test_submit_counts_paid_and_local_files_as_free(simulator, start_server):
+    start_server()
+    for name in ("paid.pdf", "chosen.pdf", "tagged.pdf"):
+        pdf(name, pages=3)
+    Path("data.json").write_text('{"is": "no document"}')
+    run({}, "submit", "paid.pdf", *TIER, "--wait").check_returncode()
+
+    run(TWO_PAGES, "submit", "chosen.pdf", "--mode", "local", "--wait").check_returncode()
+    run(TWO_PAGES, "submit", "tagged.pdf", "--tag", "local-only", "--wait").check_returncode()
+    run(TWO_PAGES, "submit", "paid.pdf", "chosen.pdf", "tagged.pdf", "data.json", *TIER, "--wait").check_returncode()
+
+    assert run(TWO_PAGES, "submit", "chosen.pdf", "--upload-local", *TIER).returncode == 1
+    assert billed_pages(simulator) == 3
+
+
+def test_naming_the_data_directorys_server_keeps_the_own_budget_but_another_server_has_its_own(simulator, start_server):
+    url = start_server()
+    pdf("a.pdf", pages=3)
+    token = Path("parsegate-data/admin-token").read_text().strip()
+    users_token = run({}, "token", "create", "--name", "bob", "--scope", "submit", "--user", "bob").stdout.strip()
+    namings = [
+        {"PARSEGATE_TOKEN": token},
+        {"PARSEGATE_TOKEN": users_token},
+        {"PARSEGATE_URL": url.replace("127.0.0.1", "localhost") + "/"},
+    ]
+
+    for named in namings:
+        for command in ("parse", "submit"):
+            done = run(TWO_PAGES | named, command, "a.pdf", *TIER)
+            assert (done.returncode, BUDGET in done.stderr, job_states()) == (1, True, [])
+
+    elsewhere = {"PARSEGATE_URL": url, "PARSEGATE_TOKEN": token, "PARSEGATE_DATA_DIR": "other"}
+    run(TWO_PAGES | elsewhere, "submit", "a.pdf", *TIER, "--wait").check_returncode()
+    assert billed_pages(simulator) == 3
+
+
+def test_submit_asks_for_no_quote_without_a_lower_budget(start_server, monkeypatch):
+    start_server()
+    pdf("a.pdf")
+    paths = []
+    request = Client.request
+
+    def record(client, method, path, **named):
+        paths.append(path)
+        return request(client, method, path, **named)
+
+    monkeypatch.setattr(Client, "request", record)
+
+    assert CliRunner().invoke(cli, ["submit", "a.pdf"], env={BUDGET: None}).exit_code == 0
+    assert "/v1/budget" not in paths
+    assert CliRunner().invoke(cli, ["submit", "a.pdf"], env={BUDGET: "10"}).exit_code == 0
+    assert (paths.count("/v1/budget"), paths.count("/v1/quote")) == (1, 0)
 
 
 def test_compare_keeps_to_the_own_budget_and_repeats_for_free(simulator, start_server):

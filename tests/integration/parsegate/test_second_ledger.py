@@ -52,7 +52,10 @@ def folders(simulator, tmp_path, monkeypatch):  # noqa: F811
 
 
 def advised_directories(error):
-    return [shlex.split(value, comments=True)[0] for value in re.findall(r"PARSEGATE_DATA_DIR=(.*)", error)]
+    """Paste each advised command into a shell, and return what a program started there gets."""
+    lines = re.findall(r"(?:export )?PARSEGATE_DATA_DIR=.*", error)
+    scripts = [f"unset PARSEGATE_DATA_DIR\n{line}\nprintenv PARSEGATE_DATA_DIR" for line in lines]
+    return [subprocess.check_output(["sh", "-c", script], text=True).rstrip("\n") for script in scripts]
 
 
 @in_default_tier
@@ -92,6 +95,50 @@ def test_runs_that_use_no_key_neither_stop_nor_count(folders):
 
     folders.parse("a", "--mode", "real", status=1, PARSEGATE_MODE="local")
     assert folders.paid == 1
+
+
+@pytest.mark.parametrize(
+    ("options", "settings"),
+    [(("--mode", "local", "--tag", "local-only"), {}), ((), {"PARSEGATE_MODE": "local"})],
+)
+def test_a_local_run_names_the_directory_that_would_upload_its_file(folders, tmp_path, options, settings):
+    folders.parse("a")
+    assert advised_directories(folders.parse("a", *options, **settings)) == []
+    pdf(tmp_path / "letter.pdf")
+
+    [shared] = advised_directories(folders.parse("b", *options, "-o", "out", **settings))
+    assert advised_directories(folders.parse("b", *options, "-o", "new", PARSEGATE_DATA_DIR=shared, **settings)) == []
+    folders.parse("a")
+
+    assert folders.paid == 1
+
+
+def test_submit_to_a_local_server_names_that_directory_too(folders, tmp_path):
+    folders.parse("a")
+
+    with folders.up("b", PARSEGATE_MODE="local") as server:
+        server.ready_url()
+        done = run(folders.settings, "submit", "../letter.pdf")
+
+    assert (done.returncode, advised_directories(done.stderr)) == (0, [f"{tmp_path}/a/parsegate-data"])
+
+
+def test_doctor_predicts_the_stop_and_records_nothing(folders, tmp_path):
+    folders.enter("b")
+    run(folders.settings, "db", "migrate").check_returncode()
+    assert run(folders.settings, "doctor").returncode == 0
+    assert not (tmp_path / "home/.local/state/parsegate").exists()
+    folders.parse("a")
+    folders.enter("b")
+
+    done = run(folders.settings, "doctor")
+
+    assert done.returncode == 1
+    for advised in advised_directories(done.stdout.partition("\n\n")[0]):  # The settings follow.
+        assert Path(advised).is_dir()
+        assert run(folders.settings | {"PARSEGATE_DATA_DIR": advised}, "doctor").returncode == 0
+    assert run(folders.settings | {"PARSEGATE_MODE": "local"}, "doctor").returncode == 0
+    folders.parse("b", status=1)
 
 
 def test_a_local_server_starts_but_cannot_be_switched_to_the_key(folders):
@@ -145,6 +192,20 @@ def test_git_takes_the_users_files_but_none_of_parsegates(folders, data_dir):
     assert subprocess.check_output(["git", "ls-files", "--others", "--exclude-standard"]) == b"notes.txt\n"
 
 
+def test_a_projects_own_gitignore_gets_the_missing_lines_once(folders):
+    folders.enter("a")
+    Path(".gitignore").write_bytes(b"# caf\xe9\r\n*.log")
+    Path("mine.log").write_text("Ignored before.")
+    folders.parse("a", PARSEGATE_DATA_DIR=".")
+    once = Path(".gitignore").read_bytes()
+    folders.parse("a", PARSEGATE_DATA_DIR=".")
+
+    subprocess.run(["git", "init", "--quiet"], check=True)
+
+    assert subprocess.check_output(["git", "ls-files", "--others", "--exclude-standard"]) == b".gitignore\n"
+    assert Path(".gitignore").read_bytes() == once
+
+
 @pytest.mark.parametrize("is_served", [False, True])
 @pytest.mark.parametrize("turned_off", [{"LLAMA_CLOUD_API_KEY": ""}, {"SERVICE_MODE": "mock"}])
 def test_a_command_stays_local_if_the_environment_turns_off_dotenv(folders, turned_off, is_served, request):
@@ -168,9 +229,7 @@ def test_a_command_stays_local_if_the_environment_turns_off_dotenv(folders, turn
 @pytest.mark.parametrize("way_out", ["setting", "copy", "afresh"])
 def test_leaving_out_the_usual_store_is_refused(folders, tmp_path, way_out):
     store = {"PARSEGATE_RESULTS_URL": str(tmp_path / "the store")}
-    with folders.up("a", **store) as server:
-        server.ready_url()
-        folders.parse("a", **store)
+    folders.parse("a", **store)
 
     error = folders.parse("a", status=1)
     assert "accept-store" in error
@@ -183,6 +242,26 @@ def test_leaving_out_the_usual_store_is_refused(folders, tmp_path, way_out):
         pdf("../letter.pdf")
     folders.parse("a", **(store if way_out == "setting" else {}))
     assert folders.paid == (2 if way_out == "afresh" else 1)
+
+
+@pytest.mark.parametrize("option", ["--dry-run", "--simulator", "--mode=local"])
+def test_a_free_run_with_another_store_does_not_make_it_the_usual_one(folders, tmp_path, option):
+    folders.parse("a", option, PARSEGATE_RESULTS_URL=str(tmp_path / "once"))
+    pdf(tmp_path / "letter.pdf")
+
+    folders.parse("a")
+
+
+def test_one_paid_run_with_another_store_leaves_the_usual_one_working(folders, tmp_path):
+    folders.parse("a")
+    first = (tmp_path / "letter.pdf").read_bytes()
+    pdf(tmp_path / "letter.pdf")
+    folders.parse("a", PARSEGATE_RESULTS_URL=str(tmp_path / "once"))
+    (tmp_path / "letter.pdf").write_bytes(first)
+
+    folders.parse("a")
+
+    assert folders.paid == 2
 
 
 @pytest.mark.parametrize("way_out", ["import", "afresh"])

@@ -31,9 +31,11 @@ AFTER: Final = """
 Each data directory has its own budgets, paid pages and `local-only` tags. So a directory that Parsegate made by default
 stops before it first uses an API key that another one has used. Set `PARSEGATE_DATA_DIR` to that other directory to
 share its ledger, or to this one for a ledger of its own. Trials, local runs and `PARSEGATE_DATABASE_URL` are exempt.
+A local run that has the key warns that the other directory will not keep its files local. `doctor` predicts the stop.
 
 The directories are listed, without any key, in `~/.local/state/parsegate/data-directories`, or under `XDG_STATE_HOME`.
-Each gets a `.gitignore`, because it holds secrets and documents.
+After you rename a project's folder, its directory counts again only once it has run with the key.
+Each gets a `.gitignore`, or more lines in the one that it has, because it holds secrets and documents.
 
 ## The home directory
 
