@@ -21,7 +21,7 @@ The environment can always turn off the uploads that `.env` turns on, with an em
 either name. A command then chooses local mode. A server refuses to start, unless `PARSEGATE_MODE=local` is set.
 
 An invalid setting or an unreadable `.env` stops every command with an error. A command that can upload also stops on a
-name that resembles a safeguard, such as `PARSEGATE_MOD` or `PARSEGATE_DAILY_BUDGET`. `parsegate doctor` prints the
+name that resembles a safeguard, such as `PARSEGATE_MOD=local` or `PARSEGATE_BUDGET=5`. `parsegate doctor` prints the
 effective settings, with secrets masked, and reports every unknown name.
 
 """
