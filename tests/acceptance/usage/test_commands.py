@@ -93,13 +93,15 @@ def test_redo_quotes_and_reparses_mock_results(start_program: Start) -> None:
     followed = output_of(start_program("submit", LETTER, "--mode", "mock", "--wait"))
     [job_id] = re.findall(rf"^({UUID_PATTERN})  completed  ", followed, re.MULTILINE)
     assert json.loads(output_of(start_program("jobs", "show", job_id, "--json")))["provenance"] == "mock"
-    quote = output_of(start_program("jobs", "redo", "--provenance", "mock", "--dry-run"))
+    assert "--upload-local" in output_of(start_program("jobs", "redo", "--provenance", "mock", "--yes"))
+    redo = ("jobs", "redo", "--upload-local", job_id)
+    quote = output_of(start_program(*redo, "--dry-run"))
     *documents, price = quote.splitlines()
     assert any("policy-letter.pdf" in line for line in documents)
     assert re.fullmatch(r"1 document\b.* 1 page\b.* 3 credits\b.*\$0\.00375\b.*", price)
     for more in ([], ["--json"]):
-        assert "--yes" in output_of(start_program("jobs", "redo", "--provenance", "mock", *more), 2)
-    redone = output_of(start_program("jobs", "redo", "--provenance", "mock", "--yes"))
+        assert "--yes" in output_of(start_program(*redo, *more), 2)
+    redone = output_of(start_program(*redo, "--yes"))
     assert re.fullmatch(rf"{re.escape(quote)}\D*1\D*", redone)
     output_of(start_program("jobs", "redo", "--provenance", "mock"))
     assert json.loads(output_of(start_program("jobs", "redo", "--provenance", "mock", "--json")))["documents"] == 0
