@@ -60,6 +60,8 @@ _MIN_WORD_GAP_EM: Final = 0.2
 """Kerning is less, and a space is mostly more."""
 _MAX_CONTEXTS: Final = 10
 """Words enough to choose a ligature."""
+_SENTENCE_MARKS: Final = frozenset(".,:;!?")
+"""They belong after a small letter, and a heavy one roughly resembles "tt"."""
 _BULLET_ASPECTS: Final = (0.6, 1.6)
 """Width by height. A bullet is about round, and a bar or a dash is not."""
 _MIN_BULLET_TOP_EM: Final = 0.3
@@ -238,7 +240,9 @@ def _is_t_ligature(glyphs: list[Glyph], indexes: list[int], shapes: list[Shape])
         return False
     nearest = min(_distance(shapes, ligature) for ligature in T_LIGATURES)
     claimed = _distance(shapes, text)
-    return nearest < _MATCH < claimed or (nearest < _ROUGH_MATCH and claimed - nearest > _LIGATURE_LEAD)
+    if nearest < _MATCH < claimed:
+        return True
+    return text not in _SENTENCE_MARKS and nearest < _ROUGH_MATCH and claimed - nearest > _LIGATURE_LEAD
 
 
 def _follows_small_letter(glyphs: list[Glyph], index: int) -> bool:
@@ -266,15 +270,18 @@ def _likeliest_ligature(
     ligatures: tuple[str, ...], glyphs: list[Glyph], indexes: list[int], shapes: list[Shape]
 ) -> str:
     """They look much alike, so take the one that makes the most English words, or else keep the claim."""
-    contexts = [_letters_around(glyphs, index) for index in indexes[:_MAX_CONTEXTS]]
+    claim = glyphs[indexes[0]].text
+    contexts = list(filter(any, (_letters_around(glyphs, index) for index in indexes[:_MAX_CONTEXTS])))
 
     def rank(ligature: str) -> tuple[int, float]:
         words = sum(is_word(before + ligature + after, "en") for before, after in contexts)
         return -words, _distance(shapes, ligature)
 
     best = min(ligatures, key=rank)
-    makes_words = rank(best)[0] < 0
-    return best if makes_words else glyphs[indexes[0]].text
+    word_count = -rank(best)[0]
+    if best in LIGATURES and _is_f_ligature(claim, shapes):
+        return best if word_count else claim  # Little else has such a shape, and the text may not be English.
+    return best if 2 * word_count > len(contexts) else claim
 
 
 def _letters_around(glyphs: list[Glyph], index: int) -> tuple[str, str]:

@@ -3,6 +3,7 @@
 import pytest
 from fpdf import FPDF
 
+from parsegate_local.pdf.ink import mapping
 from tests.support.samples.drawn_pages import LEASE, kept, line, lines, paragraph, pdf, reasons, shown
 from tests.support.samples.expensive_pdfs import stream
 from tests.support.samples.local_parsing import one_page, parse
@@ -14,8 +15,8 @@ TIMES = b"/BaseFont/Times-Roman/Encoding/WinAnsiEncoding"
 def mapped(drawing, font, claims):
     """A page whose font X claims a text for each of some codes."""
     pairs = " ".join(f"<{code:02x}> <{claim.encode('utf-16-be').hex()}>" for code, claim in claims.items())
-    mapping = stream(b"", f"begincmap {len(claims)} beginbfchar {pairs} endbfchar endcmap".encode())
-    return pdf(BODY + drawing, font=b"/Subtype/Type1%b/ToUnicode 3 0 R" % font, objects=[mapping])
+    cmap = stream(b"", f"begincmap {len(claims)} beginbfchar {pairs} endbfchar endcmap".encode())
+    return pdf(BODY + drawing, font=b"/Subtype/Type1%b/ToUnicode 3 0 R" % font, objects=[cmap])
 
 
 def with_sign(code, font, claim):
@@ -96,3 +97,29 @@ def test_a_small_letter_is_never_taken_for_tt():
 def test_a_true_capital_within_a_word_stays():
     words = "The firms beHer, liUle and boKle have their offices here."
     assert kept(pdf(BODY + lines(60, 300, [words], font="T"))).text.endswith(words)
+
+
+def test_a_ligature_that_makes_few_words_is_not_written():
+    content = with_ligature("a letter from Xqttz and Zvttq and Qzttx", "tt", "K")
+    assert one_page(content, "a.pdf").text.endswith("a leKer from XqKz and ZvKq and QzKx")
+
+
+def test_fi_is_repaired_in_a_text_with_few_english_words():
+    words = "das Profil befindet sich im Defizit der Grafik mit Profit"
+    assert one_page(with_ligature(words, "fi", "W"), "a.pdf").text.endswith(words)
+
+
+def test_a_lone_sign_is_not_made_a_ligature():
+    content = with_ligature("the rooms are marked fl on the plan", "fl", "W")
+    assert one_page(content, "a.pdf").text.endswith("marked W on the plan")
+
+
+@pytest.mark.parametrize(("claim", "expected"), [(":", "a so: and a le:"), ("K", "a soft and a left")])
+def test_punctuation_that_only_roughly_resembles_a_ligature_stays(monkeypatch, claim, expected):
+    exact = mapping._distance
+
+    def rough(shapes, text):
+        return exact(shapes, text) + 0.15
+
+    monkeypatch.setattr(mapping, "_distance", rough)
+    assert expected in one_page(with_ligature("he has a soft and a left hand", "ft", claim), "a.pdf").text
