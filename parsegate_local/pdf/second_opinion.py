@@ -15,7 +15,8 @@ from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.ink.visibility import COVERED
 from parsegate_local.pdf.layout.blocks import Table
 from parsegate_local.pdf.layout.grids import cell_lines, divide_rows
-from parsegate_local.pdf.layout.lines import Line
+from parsegate_local.pdf.layout.line_numbers import is_number
+from parsegate_local.pdf.layout.lines import Line, build_lines, level_groups
 from parsegate_local.pdf.layout.markers import may_stand_apart
 from parsegate_local.pdf.layout.rough_words import words_from_boxes
 from parsegate_local.pdf.layout.words import Word
@@ -28,7 +29,7 @@ _MIN_LABELLED_SHARE: Final = 0.7
 _MIN_TITLE_RATIO: Final = 1.6
 """A table's own header is less than this many times the size of its cells."""
 _MIN_COLUMNS: Final = 2
-"""One column of text is no table, whether it is in frames or beside its line numbers."""
+"""One column of prose is no table, whether it is in frames or beside its line numbers."""
 _MAX_SHORT_VALUE_CHARACTERS: Final = 5
 _PASSWORD_FIELD: Final = 1 << 13
 
@@ -66,7 +67,7 @@ def _filled(block: LayoutBlock, words: list[Word], line_numbers: Collection[Word
         x = min(own, key=lambda x: _apart(word.centre, own[x].left, own[x].right))
         cells[y][x].append(word)
     _add_missed_labels(cells, row_boxes, area, words)
-    if _count_columns_of_text(cells, line_numbers) < _MIN_COLUMNS:
+    if _count_columns_of_text(cells, line_numbers) < _MIN_COLUMNS and (line_numbers or _is_framed_prose(cells)):
         return None
     if line_numbers:
         cells = _without_line_numbers(cells, line_numbers)
@@ -107,6 +108,15 @@ def _count_columns_of_text(cells: list[list[list[Word]]], line_numbers: Collecti
         words = [word for cell in column for word in cell]
         count += 2 * sum(word in line_numbers for word in words) < len(words)
     return count
+
+
+def _is_framed_prose(cells: list[list[list[Word]]]) -> bool:
+    """Whether the cells of one column would interleave or cut sentences. Otherwise they keep a form's rows apart."""
+    texts = [build_lines(sorted(cell, key=lambda word: word.order)) for row in cells for cell in row if cell]
+    if any(len(lines) == 1 and is_number(lines[0].text) for lines in texts):
+        return False  # Outside a table, the numbers of empty rows would be left out as line numbers.
+    is_side_by_side = any(len(row) > 1 for lines in texts for row in level_groups(lines))
+    return is_side_by_side or any(lines[0].text[0].islower() for lines in texts)
 
 
 def _without_line_numbers(cells: list[list[list[Word]]], line_numbers: Collection[Word]) -> list[list[list[Word]]]:

@@ -42,6 +42,10 @@ def drawn(rows, *, top=TOP, lefts=LEFTS):
     )
 
 
+DISTANT_TABLE = drawn([HEADER, *BODY], top=600)
+"""It makes the reader ask liteparse for the page's tables."""
+
+
 def found(row_edges, edges=EDGES):
     """A table as liteparse reports it. Its rows begin at these printed lines, and end before the last of them."""
     ys = [TOP - 12 + PITCH * index for index in row_edges]
@@ -277,3 +281,16 @@ def test_backticks_and_pipes_do_not_end_the_fence_or_make_a_table(read):
 
 def test_routing_still_pays_for_the_page():
     assert reasons(pdf(drawn([HEADER, *BODY]) + ruled(range(6), first_column_edges=(0, 1, 5)))) == ["table"]
+
+
+def test_the_numbers_of_an_empty_grid_are_kept(read):
+    numbers = [str(number) for number in range(12)]
+    page = read(drawn([(number,) for number in numbers]) + DISTANT_TABLE, found(range(13)))
+
+    assert set(numbers) <= set(page.text.split())
+
+
+def test_the_rows_of_a_form_with_one_column_stay_apart(read):
+    rows = [("Have you lived at this address for more than three years?",), ("Name of the owner:",), ("Date:",)]
+
+    assert only_table(read(drawn(rows) + DISTANT_TABLE, found(range(4), (55, 480)))) == rows
