@@ -79,6 +79,15 @@ class RunningText:
                 break
         return word
 
+    def level_detached_scripts(self) -> None:
+        """Take raised or lowered text for ordinary text unless it touches a word, as it may be another cell's."""
+        stretches = [list(group) for _, group in groupby(self._pieces, key=lambda piece: bool(piece.marks.script))]
+        for index, stretch in enumerate(stretches):
+            joints = [following[0].separator for following in stretches[max(index, 1) : index + 2]]
+            if all(joint == " " for joint in joints):
+                for piece in stretch:
+                    piece.marks = Marks(is_struck=piece.marks.is_struck)
+
     def plain(self, *, keep_lines: bool = False) -> str:
         """Return it without markup. With `keep_lines`, lines end where they do on the page, but split no word."""
         text = marks_to_plain(_written(self._pieces))

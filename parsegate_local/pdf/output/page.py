@@ -88,10 +88,16 @@ def _write(part: Block | Table, joiner: Joiner, lists: Lists) -> _Written:
         return _paragraph(part, joiner, lists)
     lists.close()
     if isinstance(part, AlignedText):
-        return _fenced(part.write(lambda phrase: RunningText([phrase], joiner).plain()), [part])
+        return _fenced(part.write(lambda phrase: _aligned_phrase(phrase, joiner)), [part])
     if isinstance(part, Table):
         return _table(part, joiner)
     return _code(part) if part.kind is Kind.CODE else _heading(part, joiner)
+
+
+def _aligned_phrase(phrase: Line, joiner: Joiner) -> str:
+    text = RunningText([phrase], joiner)
+    text.level_detached_scripts()
+    return text.plain()
 
 
 def _heading(block: Block, joiner: Joiner) -> _Written:

@@ -294,3 +294,16 @@ def test_the_rows_of_a_form_with_one_column_stay_apart(read):
     rows = [("Have you lived at this address for more than three years?",), ("Name of the owner:",), ("Date:",)]
 
     assert only_table(read(drawn(rows) + DISTANT_TABLE, found(range(4), (55, 480)))) == rows
+
+
+def test_a_figure_beside_large_text_is_not_lowered_in_the_fence(read):
+    stamp = text(432, TOP + PITCH - 4, "VOID", size=20)
+    page = read(drawn([("Region", "Units", "Price", "Sum"), *BODY]) + stamp, found([0, 1, 3, 5]))
+
+    assert "54.00 VOID" in fenced(page)
+
+
+def test_an_exponent_is_still_raised_in_the_fence(read):
+    exponent = text(212.5, TOP + PITCH - 4, "3", size=7)
+
+    assert "12³" in fenced(read(drawn([HEADER, *BODY]) + exponent, found([0, 1, 3, 5])))
