@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from parsegate_local.pdf.geometry import Box, around
-from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+from parsegate_local.pdf.layout.blocks import Block, Kind, Table, blocks_of
 from parsegate_local.pdf.layout.lines import Line, line_of, rows_of
 from parsegate_local.pdf.layout.paragraphs import column_blocks
 from parsegate_local.pdf.layout.words import Word
@@ -45,12 +45,14 @@ def with_aligned_text(parts: Sequence[Block | Table], verified: Collection[Table
     for table in unverified:
         if table in sound or table not in result:
             continue
-        if replacements := _replacements(table, result, page, is_false=table in false):
+        if replacements := _replacements(table, result, page, sound, is_false=table in false):
             result = _replace(result, replacements)
     return result
 
 
-def _replacements(table: Table, parts: list[Block | Table], page: Surroundings, *, is_false: bool) -> _Replacements:
+def _replacements(
+    table: Table, parts: list[Block | Table], page: Surroundings, sound: list[Table], *, is_false: bool
+) -> _Replacements:
     """Return what to write for a table, and for each other piece of it. Nothing if it stays as it is."""
     own = _lines_of(table, page)
     prose = passing_columns(own, page.paragraphs)
@@ -74,11 +76,25 @@ def _replacements(table: Table, parts: list[Block | Table], page: Surroundings, 
     if cells:
         taken = region.union(*(_lines_of(other, page) for other in others))
         cells.update([line for line in (*page.titles_above(cells), *page.wrapped_ends(cells)) if line not in taken])
+        cells.update(_rest_of_rows(cells, parts, page).difference(taken))
     lines = page.in_order(cells)
-    if has_prose_in_columns(lines, page.paragraphs):
+    if has_prose_in_columns(lines, page.paragraphs) or _surrounds_any(lines, sound):
         return {}
     replacements[table] = _in_reading_order(lines, prose)
     return replacements
+
+
+def _rest_of_rows(cells: set[Line], parts: list[Block | Table], page: Surroundings) -> set[Line]:
+    """Return the lines that the running text has in one row with a cell, such as an amount in a sparse column."""
+    words = set(words_of(cells))
+    rows = [line for block in blocks_of(parts) for line in block.lines if not words.isdisjoint(line.words)]
+    level = set(words_of(rows))
+    return {line for line in page.lines if level.issuperset(line.words) and line not in page.barriers}
+
+
+def _surrounds_any(lines: list[Line], tables: list[Table]) -> bool:
+    """Whether a table stands between the lines. It may be their header, and would have to move out of their way."""
+    return bool(lines) and any(map(around(lines).holds, tables))
 
 
 def _lines_of(table: Table, page: Surroundings) -> list[Line]:

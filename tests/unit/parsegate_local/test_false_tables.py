@@ -307,3 +307,20 @@ def test_an_exponent_is_still_raised_in_the_fence(read):
     exponent = text(212.5, TOP + PITCH - 4, "3", size=7)
 
     assert "12³" in fenced(read(drawn([HEADER, *BODY]) + exponent, found([0, 1, 3, 5])))
+
+
+def test_a_lone_value_beside_a_fenced_row_stays_in_it(read):
+    labels = ("Amount that was spent", "Smallest amount allowed", "Largest amount allowed")
+    above = drawn([(label, "", "", str(number)) for number, label in enumerate(labels, 1)], top=TOP - 3 * PITCH)
+    page = read(above + text(500, TOP - PITCH, "9,000") + drawn(BODY) + DISTANT_TABLE, found([0, 2, 4]))
+
+    assert re.search("Largest amount allowed +3 +9,000", fenced(page))
+
+
+def test_no_fence_reaches_around_a_ruled_header(read):
+    top = TOP + 4 * PITCH - 12
+    rules = b"".join(box(x, top, 0.5, 2 * PITCH) for x in EDGES)
+    rules += b"".join(box(EDGES[0], top + PITCH * index, EDGES[-1] - EDGES[0], 0.5) for index in range(3))
+    page = read(drawn([*BODY, HEADER, ("", "pcs", "EUR", "EUR"), *BODY]) + rules + DISTANT_TABLE, found([0, 2, 8, 10]))
+
+    assert not items(page, "code")
