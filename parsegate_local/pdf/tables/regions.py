@@ -64,7 +64,7 @@ def _replacements(
         missed = set(words_of(region)).difference(words_of(table.lines))
         if not missed:
             return {}
-        if completed := with_missed_rows(table, lines_of(missed)):
+        if not _ends_in_wrapped_row(table, region, page) and (completed := with_missed_rows(table, lines_of(missed))):
             return {table: [completed]}
     replacements: _Replacements = {}
     cells = region.difference(*prose)
@@ -82,6 +82,11 @@ def _replacements(
         return {}
     replacements[table] = _in_reading_order(lines, prose)
     return replacements
+
+
+def _ends_in_wrapped_row(table: Table, region: set[Line], page: Surroundings) -> bool:
+    """Whether a missed row under a table goes on in lines that are not in the region."""
+    return any(line.middle > table.bottom for line in region) and any(page.wrapped_ends(region))
 
 
 def _rest_of_rows(cells: set[Line], parts: list[Block | Table], page: Surroundings) -> set[Line]:

@@ -324,3 +324,9 @@ def test_no_fence_reaches_around_a_ruled_header(read):
     page = read(drawn([*BODY, HEADER, ("", "pcs", "EUR", "EUR"), *BODY]) + rules + DISTANT_TABLE, found([0, 2, 8, 10]))
 
     assert not items(page, "code")
+
+
+def test_a_missed_last_row_keeps_its_wrapped_lines(read):
+    rows = [HEADER, *BODY[2:], ("West", "nine in", "8.10", "paid"), ("", "a box", "", "")]
+
+    assert_aligned(fenced(read(drawn(rows), found(range(4)))), rows)
