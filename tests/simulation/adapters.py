@@ -18,6 +18,7 @@ from domain.wire.messages import Message
 from models.db.database import database
 from models.db.engines import COMPILED_STATEMENTS
 from models.storage.store import Store
+from parsegate_local.estimates.long_sheets import detect_long_sheet
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.parser import parse_locally
 from tests.simulation.documents import is_counted, is_easy, length_of, page_text, selected_pages
@@ -215,6 +216,10 @@ class Parsers:
         """See `parsegate_local.pool.ParserPool.count`."""
         text = _peek(content)
         return PageCount(length_of(text), False, "pdf") if is_counted(text) else count_pages(content, filename)
+
+    def has_long_sheet(self, content: BinaryIO, filename: str) -> bool:
+        """See `parsegate_local.pool.ParserPool.has_long_sheet`."""
+        return detect_long_sheet(content, filename)
 
     def classify(self, content: BinaryIO, *, pages: Sequence[int] | None, **_: object) -> ClassifiedPages:
         """See `parsegate_local.pool.ParserPool.classify`."""

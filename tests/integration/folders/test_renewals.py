@@ -336,6 +336,7 @@ def test_a_local_run_does_not_call_the_result_of_a_redo_local(site, has_document
 
 
 @pytest.mark.parametrize("output", [("-o", "another"), ()], ids=["new folder", "standard output"])
+@with_older_changes
 def test_a_replaced_result_comes_with_the_warnings_of_its_retry(site, output):
     Path("in/a.pdf").write_bytes(mixed_pdf("T", uuid4().hex))
     site.run(*LOCAL)

@@ -201,13 +201,15 @@ def test_every_caller_may_retry_a_current_result_of_an_earlier_version(site, ask
     assert (job["local_version"], job["credits"], asked) == (LOCAL_VERSION, 0, ["2"])
 
 
-@pytest.mark.parametrize(("name", "make"), [("a.pdf", lambda: mixed_pdf("p")), ("a.html", lambda: WEB_PAGE)])
-def test_a_result_of_version_12_is_not_outdated_but_can_be_retried(site, name, make):
+@pytest.mark.parametrize(
+    ("name", "make", "is_outdated"), [("a.pdf", lambda: mixed_pdf("p"), True), ("a.html", lambda: WEB_PAGE, False)]
+)
+def test_a_result_of_version_12_can_be_retried_whether_outdated_or_not(site, name, make, is_outdated):
     site.world.mode = Mode.MOCK
     old = run(site, submit(site, make(), name))["job_id"]
     Job.update(local_version=12).execute()
 
-    assert run(site, old)["is_outdated"] is False
+    assert run(site, old)["is_outdated"] is is_outdated
     assert run(site, retry(site, old))["local_version"] == LOCAL_VERSION
 
 

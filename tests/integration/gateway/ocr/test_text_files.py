@@ -32,7 +32,7 @@ def test_same_bytes_are_read_in_each_stated_charset_or_get_a_warning(site):
 
     assert read("text/plain; charset=windows-1250") == "a č"
     assert read('text/plain; Charset="Windows-1251"') == "a и"
-    assert "windows-1252" in read("text/plain")
+    assert "encoding is uncertain" in read("text/plain")
 
 
 def test_charset_of_a_data_url_wins(site):
