@@ -96,7 +96,8 @@ def test_unusable_files_are_named_and_without_kept_pages_nothing_is_paid(simulat
     for name, content in files.items():
         Path("in", name).write_bytes(content)
     compare(environment=real(simulator), status=1)
-    assert [name.get_text() for name in report().select("li strong")] == ["in/broken.pdf", "in/c.mp3", "in/empty.pdf"]
+    named = [name.get_text() for name in report().select("li strong")]
+    assert named == ["in/b.json", "in/broken.pdf", "in/c.mp3", "in/empty.pdf"]
     assert (verdicts(), stats(simulator)["jobs_created"]) == ([], 0)
 
 

@@ -4,10 +4,8 @@ import fcntl
 import json
 import os
 import re
-import shlex
 import shutil
 import signal
-import subprocess
 import threading
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
@@ -19,12 +17,12 @@ import httpx
 import pytest
 
 from domain.config.sources import USERS_LOCK_FILE
-from tests.support.commands.parse import PARSEGATE, at_noon, job_states, parse, pdf, real
+from tests.support.commands.parse import at_noon, job_states, parse, pdf, real
 from tests.support.commands.parse_fixtures import in_tmp_path, shared_site, simulator, site
 from tests.support.provider.other_provider import serve_other_provider
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.samples.mixed_pdfs import mixed_pdf
-from tests.support.system.processes import Program, environment_without_settings
+from tests.support.system.processes import Program
 from tests.support.system.servers import free_port
 from tests.support.waiting import until
 
@@ -295,13 +293,13 @@ def test_a_dry_run_and_invalid_options_submit_nothing(site):
     assert len(site.jobs()) == before
 
 
-def test_a_fallback_result_is_replaced_once_the_provider_is_available(site):
+def test_a_result_of_a_switch_to_local_mode_is_replaced_only_on_request(site):
     pdf("a.pdf")
     before, outputs = len(site.jobs()), []
-    for mode in ("mock", "real", "real", "mock"):
+    for mode, *flags in (["mock"], ["real"], ["real", "--upload-local"], ["real"], ["mock"]):
         site.http.put("/v1/mode", json={"mode": mode}).raise_for_status()
-        outputs.append(site.parse("a.pdf", "-o", "out", "--format", "json"))
-    assert ["at most $" in output for output in outputs] == [False, True, False, False]
+        outputs.append(site.parse("a.pdf", "-o", "out", "--format", "json", *flags))
+    assert ["at most $" in output for output in outputs] == [False, False, True, False, False]
     assert json.loads(Path("out/a.json").read_text())["provenance"] == "real"
     assert len(site.jobs()) == before + 2
 
@@ -457,7 +455,7 @@ def test_only_a_local_run_joins_the_server_of_a_local_run(simulator, start_progr
 
 
 @pytest.mark.parametrize("is_trial", [False, True])
-def test_the_command_after_ctrl_c_cancels_the_waiting_jobs_without_a_server(is_trial, simulator, start_program):
+def test_ctrl_c_cancels_the_waiting_jobs_of_the_commands_own_server(is_trial, simulator, start_program):
     """The budget has room for one document. The URL's job keeps trying, so the run does not end by itself."""
     for number in range(4):
         pdf(f"in/{number}.pdf")
@@ -470,12 +468,7 @@ def test_the_command_after_ctrl_c_cancels_the_waiting_jobs_without_a_server(is_t
     until(lambda: job_states() == states, 60)
     os.killpg(run.process.pid, signal.SIGINT)
     assert run.wait() == 130
-    assert job_states() == states
-    assert "4 jobs" in run.output
-
-    arguments = shlex.split(re.search(r"parsegate (jobs cancel .*)", run.output)[1])
-    subprocess.run([PARSEGATE, *arguments], env=environment_without_settings(), check=True, timeout=60)
-
+    assert "Cancelled 4 unsent jobs" in run.output
     assert job_states() == ["cancelled"] * 4 + ["completed"]
 
 

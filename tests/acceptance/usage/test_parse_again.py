@@ -46,10 +46,10 @@ def as_released():
 
 
 def long_text():
-    """Write a Markdown file of eight pages. It is estimated at fewer, because its estimate skips inline pictures."""
+    """Write a web page of eight pages. It is estimated at fewer, because its estimate skips inline pictures."""
     Path("in").mkdir()
-    pages = [f"![](data:image/png;base64,{uuid4().hex * 80})" for _ in range(8)]
-    Path("in/a.md").write_text("\n".join([*pages, "The end"]))
+    pages = [f"<p>url(data:image/png;base64,{uuid4().hex * 80})" for _ in range(8)]
+    Path("in/a.html").write_text("\n".join([*pages, "<p>The end"]))
 
 
 @pytest.mark.parametrize("is_paid_meanwhile", [False, True])
@@ -105,7 +105,8 @@ def test_flags_that_cannot_change_a_result_pay_nothing(site):
     assert "2 unchanged" in user.parse("--max-pages", "3", "--routing", "auto", "--options", json.dumps(defaults))
     assert "1 parsed, 1 unchanged" in user.parse("--max-pages", "9")
     assert "2 unchanged" in user.parse()
-    assert "2 parsed" in user.parse("--max-pages", "1")
+    assert "use another output folder" in user.parse("--max-pages", "1", status=1)
+    assert len(user.jobs()) == 3
 
 
 def test_going_back_to_an_earlier_tier_cancels_the_waiting_job(site):

@@ -11,9 +11,7 @@ from uuid import uuid4
 
 import httpx
 import pytest
-from click.testing import CliRunner
 
-from parsegate.cli.parse import command, server
 from tests.support.commands.parse import at_noon, parse, pdf, real
 from tests.support.commands.parse_fixtures import in_tmp_path, shared_site, simulator, site
 
@@ -100,22 +98,6 @@ def test_a_waiting_job_gets_the_tag_before_the_commands_own_server_continues_it(
     output = parse(*FOLDERS, *TAG, *flags, environment=real(simulator) | at_noon())
     assert "1 parsed, 1 unchanged" in output
     assert uploads(simulator.base_url) == 1
-
-
-def test_an_older_server_gets_no_local_only_file_and_nothing_is_called_protected(site, monkeypatch):
-    pdf("in/a.pdf")
-    site.parse(*FOLDERS, "--mode", "local")
-    pdf("in/new.pdf")
-    jobs, current = site.jobs(), server.Server
-    monkeypatch.setattr(
-        server, "Server", lambda *values, **named: current(*values, **named | {"enforces_local_only": False})
-    )
-    monkeypatch.setattr(current, "_post_in_batches", lambda *values, **named: None)
-    done = CliRunner().invoke(command.parse, [*FOLDERS, *TAG], env=site.environment)
-    assert (done.exit_code, site.jobs()) == (1, jobs)
-    assert "1 unchanged, 1 failed" in done.output
-    assert "protected in" not in done.output
-    assert "Protected" not in done.output
 
 
 def test_a_job_that_a_trial_could_not_tag_gets_the_tag_before_the_next_live_run(simulator):

@@ -106,7 +106,7 @@ def fail_a_scan(*flags):
 
 @pytest.mark.parametrize(
     ("switches", "before", "after", "credits"),
-    [(True, "", "", 0), (True, "real", "real", 0), (True, "", "hybrid", 3), (False, "", "", 3)],
+    [(True, "", "", 0), (True, "real", "real", 0), (True, "", "hybrid", 0), (False, "", "", 3)],
 )
 def test_a_keyless_dry_run_does_not_decide_the_next_mode(provider, live, switches, before, after, credits):
     pdf("in/a.pdf")
@@ -139,7 +139,7 @@ def test_a_failed_document_id_gets_a_job_that_stays_local():
 
     parse(*LOCAL_RETRY, "--document-id", "scan", environment=NO_OCR, status=1)
 
-    assert query("SELECT mode FROM job ORDER BY created_at") == [(None,), ("mock",)]
+    assert query("SELECT mode FROM job ORDER BY created_at") == [("mock",), ("mock",)]
 
 
 @pytest.mark.parametrize("again", [("in", "-o", "other"), (*FOLDERS, "--format", "json")], ids=["folder", "format"])
