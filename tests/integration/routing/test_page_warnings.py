@@ -12,6 +12,7 @@ from models.tables import Job
 from parsegate_client import Client
 from parsegate_local.pool import ParserPool
 from tests.support.dashboard_visitor import Visitor
+from tests.support.local_versions import with_older_changes
 from tests.support.page_ranges import daily_budget, result, retry, run, select, submit
 from tests.support.routed_jobs import routed
 from tests.support.samples.drawn_pages import doubted_pdf
@@ -159,6 +160,7 @@ def test_a_renewal_replaces_the_warnings_of_outdated_pages(site, monkeypatch):
     assert warning_counts(site, new["job_id"]) == [ABSENT, ABSENT, 0, 0]
 
 
+@with_older_changes
 def test_pages_of_an_earlier_release_are_not_taken_for_verified_after_a_merge(site, monkeypatch):
     with monkeypatch.context() as patch:
         change_parsed_pages(patch, lambda page: as_earlier_release(fail_third_page(page)))
