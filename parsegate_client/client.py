@@ -207,13 +207,13 @@ class Client:
 
     def usage(
         self,
-        by: str | None = None,
+        by: str | list[str] | None = None,
         *,
         since: date | str | None = None,
         until: date | str | None = None,
         tenant: str | None = None,
     ) -> Usage:
-        """Get settled usage, grouped by day unless `by` says otherwise."""
+        """Get settled usage, grouped by day unless `by` names one or several other groupings."""
         return self._run(_money.usage(self._connection, {"by": by, "since": since, "until": until, "tenant": tenant}))
 
     def request(

@@ -221,13 +221,14 @@ class Budget(Record):
 
 @dataclass(frozen=True, kw_only=True)
 class UsageRow(Record):
-    """The settled usage of one group, such as a day or a tenant."""
+    """The settled usage of one group, such as a day or a tenant. With several groupings, `keys` has each value."""
 
     key: str
     documents: int
     pages: int
     credits: float
     usd: float
+    keys: dict[str, str] = field(default_factory=dict, repr=False)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -6,6 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable
 from dataclasses import KW_ONLY, dataclass
 from datetime import UTC, datetime
+from types import GenericAlias
 from typing import Annotated, Any, Final, Generic, Literal, TypeVar
 from uuid import UUID
 from zoneinfo import ZoneInfo
@@ -185,8 +186,9 @@ class ChoiceParameter(QueryParameter, Generic[_Choice]):
 
     def parse(self, req: falcon.asgi.Request) -> _Choice | None:
         text = self._text(req)
-        if text is None:
-            return None
+        return None if text is None else self.choose(text)
+
+    def choose(self, text: str) -> _Choice:
         name = text if self.is_exact else canonical_name(text, self.choices)
         for choice in self.choices:
             if choice == name:
@@ -197,6 +199,26 @@ class ChoiceParameter(QueryParameter, Generic[_Choice]):
         if isinstance(self.choices, type):
             return self.choices
         return Literal[tuple(self.choices)]
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChoicesParameter(QueryParameter, Generic[_Choice]):
+    """Any number of choices, given as repeated parameters or comma-separated. Each counts once."""
+
+    choices: Iterable[_Choice]
+
+    def parse(self, req: falcon.asgi.Request) -> tuple[_Choice, ...]:
+        given = req.params.get(self.name, [])
+        texts = [given] if isinstance(given, str) else given
+        names = [name for text in texts for name in text.split(",")]
+        return tuple(dict.fromkeys(self._one.choose(name) for name in names))
+
+    @property
+    def _one(self) -> ChoiceParameter[_Choice]:
+        return ChoiceParameter(self.name, self.description, choices=self.choices, rejection=self.rejection)
+
+    def _schema(self) -> Any:
+        return GenericAlias(list, self._one.openapi.type)
 
 
 class UuidParameter(QueryParameter):
@@ -247,7 +269,7 @@ class TimeParameter(QueryParameter):
 
 @dataclass(frozen=True, kw_only=True)
 class TimeBoundParameter(QueryParameter):
-    """An optional start or end of a period: a time, a day or an age."""
+    """An optional start or end of a period: a time, a day, a month or an age."""
 
     is_end: bool = False
 

@@ -1,4 +1,4 @@
-"""Usage reports: settled spending by day, month, tenant, user, token, tag, tier or provenance.
+"""Usage reports: settled spending by day, month, tenant, user, token, tag, tier, provenance, or several of them.
 
 The database computes the sums. Settlements are bucketed by the budget's own day boundaries, so a report's day matches
 the budget's day even when the clocks change.
@@ -6,9 +6,9 @@ the budget's day even when the clocks change.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
@@ -26,7 +26,7 @@ from models.jobs.user_names import UserName, latest_user_names
 from models.money import usage_entries
 from models.money.price_history import rate_history
 from models.money.usage_entries import span_of_entries
-from models.money.usage_sums import Amounts, Grouping, Sums, bucket_of, sum_amounts, sum_by_key
+from models.money.usage_sums import KEY_SEPARATOR, Amounts, Grouping, Sums, bucket_of, sum_amounts, sum_by_key
 from models.money.usage_sums import UsageFilter as UsageFilter
 
 MAX_ROWS: Final = 10_000
@@ -72,6 +72,7 @@ class UsageRow:
     """The settled usage for one key.
 
     Args:
+        key: the group's value. With several groupings, their values, joined by slashes.
         documents: the number of distinct documents.
         billed: millicredits.
         usd: at the price at the time of each settlement.
@@ -79,6 +80,7 @@ class UsageRow:
         routing_saved, routing_saved_usd: what routing added to `saved`.
         privacy_cost, privacy_cost_usd: what private tokens took from it. The rest comes from reuse.
         user: in a report by user, what an app last called the user.
+        keys: in a row of `usage_report`, the value of each grouping.
     """
 
     key: str
@@ -93,6 +95,7 @@ class UsageRow:
     privacy_cost: int = 0
     privacy_cost_usd: Decimal = Decimal(0)
     user: UserName | None = None
+    keys: dict[GroupBy, str] = field(default_factory=dict, compare=False)
 
     def add_amounts(self, amounts: Amounts) -> None:
         """Add the millicredits of one price. Call `limit_deductions` after the last."""
@@ -131,7 +134,7 @@ class Usage:
 
     Args:
         total: counts each document once, even if it appears in several rows.
-        rows: in date order for days and months, otherwise most expensive first.
+        rows: in date order for days and months, otherwise most expensive first, one grouping after the other.
         omitted: the number of rows beyond `MAX_ROWS`.
     """
 
@@ -177,25 +180,34 @@ _KEYS: Final[Mapping[GroupBy, str]] = {
     GroupBy.TOKEN: "token",
     GroupBy.TAG: "tags",
     GroupBy.TIER: "tier",
+    GroupBy.PROVENANCE: "provenance",
 }
 
 
-def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage:
-    """Build a usage report. A document with several tags counts in the row of each."""
-    buckets = _buckets_with_usage(by, filters, calendar.zone)
-    found = sum_by_key(_grouping(by, buckets), filters, calendar.rates, MAX_ROWS)
-    rows = [_to_row(_row_key(by, sums.key, buckets), sums) for sums in found.rows]
-    if by is GroupBy.USER:
+def usage_report(by: GroupBy | tuple[GroupBy, ...], filters: UsageFilter, calendar: Calendar) -> Usage:
+    """Build a usage report, with a row for each combination of the groupings.
+
+    A document with several tags counts in the row of each.
+    """
+    groups = (by,) if isinstance(by, GroupBy) else by
+    days = _buckets_with_usage(groups, filters, calendar.zone)
+    buckets = {GroupBy.DAY: days, GroupBy.MONTH: days.months()}
+    tag_first = sorted(groups, key=lambda group: group is not GroupBy.TAG)
+    found = sum_by_key(_grouping(tag_first, buckets), filters, calendar.rates, MAX_ROWS)
+    rows = []
+    for sums in found.rows:
+        row = _to_row(sums.key, sums)
+        values = dict(zip(tag_first, sums.key.rsplit(KEY_SEPARATOR, len(groups) - 1), strict=True))
+        row.keys = {group: _row_key(group, values[group], buckets) for group in groups}
+        rows.append(row)
+    if GroupBy.USER in groups:
         _add_user_names(rows, filters.reach.tenant)
         _show_given_ids(rows)
-    rows.sort(key=lambda row: row.key if by.is_period else _by_cost(row))
+    for row in rows:
+        row.key = " / ".join(row.keys.values())
+    _sort(rows, groups)
     total = _to_row(TOTAL, found.total)
-    if by is GroupBy.TAG:
-        # A job with several tags is in several rows, so those need not add up.
-        for row in rows:
-            _share_deductions([row], total)
-    elif by is not GroupBy.TENANT:  # A tenant's row equals its own report, whatever the others paid again.
-        _share_deductions(rows, total)
+    _limit_savings(rows, groups, total, filters, calendar.rates)
     return Usage(total, rows, found.omitted)
 
 
@@ -237,6 +249,36 @@ def _share_deductions(rows: Sequence[UsageRow], total: UsageRow) -> None:
         left_usd -= row.saved_usd
 
 
+def _limit_savings(
+    rows: Sequence[UsageRow], by: Sequence[GroupBy], total: UsageRow, filters: UsageFilter, rates: RateHistory
+) -> None:
+    """Keep the rows' savings within the total. A tenant's rows equal its own report, whatever the others paid again."""
+    if tuple(by) == (GroupBy.TENANT,):
+        return
+    parts = [(rows, total)]
+    if GroupBy.TENANT in by:
+        of_tenant = defaultdict(list)
+        for row in rows:
+            of_tenant[row.keys[GroupBy.TENANT]].append(row)
+        _, tenants = sum_amounts(["tenant"], filters, rates)
+        parts = [(of_tenant[sums.key], _to_row(sums.key, sums)) for sums in tenants]
+    for part, part_total in parts:
+        if GroupBy.TAG in by:
+            # A job with several tags is in several rows, so those need not add up.
+            for row in part:
+                _share_deductions([row], part_total)
+        else:
+            _share_deductions(part, part_total)
+
+
+def _sort(rows: list[UsageRow], by: Sequence[GroupBy]) -> None:
+    billed: Counter[tuple[GroupBy, str]] = Counter()
+    for row in rows:
+        for group in by:
+            billed[group, row.keys[group]] += 0 if group.is_period else row.billed
+    rows.sort(key=lambda row: [(-billed[group, row.keys[group]], row.keys[group]) for group in by])
+
+
 def _by_cost(row: UsageRow) -> tuple[int, str]:
     return -row.billed, row.key
 
@@ -249,9 +291,10 @@ def recent_days(now: datetime, count: int, zone: ZoneInfo) -> list[Window]:
     return days[::-1]
 
 
-def _buckets_with_usage(by: GroupBy, filters: UsageFilter, zone: ZoneInfo) -> _Buckets:
+def _buckets_with_usage(by: Collection[GroupBy], filters: UsageFilter, zone: ZoneInfo) -> _Buckets:
+    has_period = any(group.is_period for group in by)
     with reading():
-        span = span_of_entries(filters.since, filters.until) if by.is_period else None
+        span = span_of_entries(filters.since, filters.until) if has_period else None
     if span is None:
         return _Buckets([], [])
     first, last = span
@@ -261,24 +304,29 @@ def _buckets_with_usage(by: GroupBy, filters: UsageFilter, zone: ZoneInfo) -> _B
         days.append(date.fromisoformat(window.name))
         bounds.append(window.starts_at)
         first = window.ends_at
-    buckets = _Buckets(days, bounds)
-    return buckets.months() if by is GroupBy.MONTH else buckets
+    return _Buckets(days, bounds)
 
 
-def _grouping(by: GroupBy, buckets: _Buckets) -> Grouping:
-    if by.is_period:
-        return Grouping(bucket_of("at", buckets.bounds), previous_key=bucket_of("previous_at", buckets.bounds))
-    if by is GroupBy.PROVENANCE:
-        return Grouping("provenance", previous_at="previous_of_provenance_at")
-    return Grouping(_KEYS[by], empty_list_key=NO_TAG if by is GroupBy.TAG else None)
+def _grouping(by: Sequence[GroupBy], buckets: Mapping[GroupBy, _Buckets]) -> Grouping:
+    previous_at = "previous_of_provenance_at" if GroupBy.PROVENANCE in by else "previous_at"
+    keys = []
+    key_changes = []
+    for group in by:
+        if group.is_period:
+            key = bucket_of("at", buckets[group].bounds)
+            key_changes.append(f"{bucket_of(previous_at, buckets[group].bounds)} <> {key}")
+        else:
+            key = _KEYS[group]
+        keys.append(key)
+    return Grouping(keys, previous_at, key_changes, empty_list_key=NO_TAG if GroupBy.TAG in by else None)
 
 
-def _row_key(by: GroupBy, key: str, buckets: _Buckets) -> str:
+def _row_key(by: GroupBy, key: str, buckets: Mapping[GroupBy, _Buckets]) -> str:
     match by:
         case GroupBy.DAY:
-            return buckets.day(int(key)).isoformat()
+            return buckets[by].day(int(key)).isoformat()
         case GroupBy.MONTH:
-            return f"{buckets.day(int(key)):%Y-%m}"
+            return f"{buckets[by].day(int(key)):%Y-%m}"
         case GroupBy.USER:
             return key if "\n" in key else str(UUID(key))
         case _:
@@ -286,7 +334,7 @@ def _row_key(by: GroupBy, key: str, buckets: _Buckets) -> str:
 
 
 def _add_user_names(rows: Sequence[UsageRow], tenant: str | None) -> None:
-    user_ids = [_internal_user_id(row.key) for row in rows]
+    user_ids = [_internal_user_id(row.keys[GroupBy.USER]) for row in rows]
     names = latest_user_names(set(user_ids) - {NO_USER}, tenant)
     for row, user_id in zip(rows, user_ids, strict=True):
         row.user = names.get(user_id)
@@ -298,8 +346,10 @@ def _internal_user_id(user_key: str) -> UUID:
 
 
 def _show_given_ids(rows: Collection[UsageRow]) -> None:
-    """Show each user's id as given. If several tenants in the report use the same id, add the tenant."""
-    uses = Counter(row.key.rpartition("\n")[2] for row in rows)
+    """Show each user's id as given. If several tenants use the same id, add the tenant, unless the row has it."""
+    user_keys = {row.keys[GroupBy.USER] for row in rows}
+    uses = Counter(key.rpartition("\n")[2] for key in user_keys)
     for row in rows:
-        tenant, _, user_id = row.key.rpartition("\n")
-        row.key = user_id if uses[user_id] == 1 else f"{user_id} (tenant {tenant})"
+        tenant, _, user_id = row.keys[GroupBy.USER].rpartition("\n")
+        is_clear = uses[user_id] == 1 or GroupBy.TENANT in row.keys
+        row.keys[GroupBy.USER] = user_id if is_clear else f"{user_id} (tenant {tenant})"

@@ -25,6 +25,8 @@ from models.money.stored_entries import COLUMNS, INDEX_LOOKUPS
 from models.money.usage_entries import select_entries
 from models.tables import Job
 
+KEY_SEPARATOR: Final = "\x1f"
+"""Joins the values of several keys. Only a tag can contain it."""
 _CHANGED: Final = "SELECT document_id FROM usage_change"
 _SAVINGS: Final = ("cached", "routed", "privacy_cost")
 _AMOUNTS: Final = ("billed", *_SAVINGS)
@@ -72,7 +74,7 @@ _JOB_PAGES: Final = (
 """A provider that ignores a range delivers pages again, so a job counts no more than it has."""
 _BY_ELEMENT: Final = """
 SELECT element AS report_key, sum(documents) AS documents, sum(pages) AS pages, {sums} FROM (
-    SELECT DISTINCT report_key, coalesce(list.value, '{empty}') AS element, documents, pages, {names}
+    SELECT DISTINCT report_key, coalesce(list.value, '{empty}') || {other_keys} AS element, documents, pages, {names}
     FROM by_key LEFT JOIN {elements} AS list ON TRUE
 ) AS elements GROUP BY element
 """
@@ -92,15 +94,23 @@ class Grouping:
     """How entries are grouped, as SQL over the columns of `UsageEntry`.
 
     Args:
-        previous_at: the time of the document's previous entry that may have the same key.
-        previous_key: the key of that entry, if it can differ.
-        empty_list_key: if set, the key is a JSON list, and an entry counts under each element or else under this key.
+        keys: what the entries of one row have in common.
+        previous_at: the time of the document's previous entry that may have the same keys.
+        key_changes: conditions under which that entry is in another row all the same.
+        empty_list_key: if set, the first key is a JSON list, and an entry counts under each element or else under this.
     """
 
-    key: str
+    keys: Sequence[str]
     previous_at: str = "previous_at"
-    previous_key: str | None = None
+    key_changes: Sequence[str] = ()
     empty_list_key: str | None = None
+
+    @property
+    def key(self) -> str:
+        """The keys as one value, joined by `KEY_SEPARATOR`."""
+        if len(self.keys) == 1:
+            return self.keys[0]
+        return f" || '{KEY_SEPARATOR}' || ".join(f"CAST({key} AS TEXT)" for key in self.keys)
 
 
 class Amounts(NamedTuple):
@@ -163,20 +173,13 @@ class _AmountColumns:
 def sum_by_key(grouping: Grouping, filters: UsageFilter, rates: RateHistory, limit: int) -> KeyedSums:
     """Sum the amounts, pages and distinct documents in total, and for the `limit` most expensive keys."""
     amounts = _AmountColumns(rates, filters.reach)
-    is_first_in_row = _is_before_period(grouping.previous_at, filters)
-    if grouping.previous_key is not None:
-        is_first_in_row = f"({is_first_in_row} OR {grouping.previous_key} <> {grouping.key})"
-    report = "SELECT * FROM by_key"
-    if grouping.empty_list_key is not None:
-        elements = "json_array_elements_text(report_key::json)" if is_postgres() else "json_each(report_key)"
-        report = _BY_ELEMENT.format(
-            sums=amounts.sums, names=amounts.names, empty=grouping.empty_list_key, elements=elements
-        )
+    starts_row = [_is_before_period(grouping.previous_at, filters), *grouping.key_changes]
+    report = "SELECT * FROM by_key" if grouping.empty_list_key is None else _by_element(grouping, amounts)
     statement = _REPORT.format(
         columns=COLUMNS,
         key=grouping.key,
         is_first=_is_before_period("previous_at", filters),
-        is_first_in_row=is_first_in_row,
+        is_first_in_row=f"({' OR '.join(starts_row)})",
         job_pages=_JOB_PAGES,
         entry_amounts=amounts.of_entry,
         names=amounts.names,
@@ -196,6 +199,21 @@ def sum_by_key(grouping: Grouping, filters: UsageFilter, rates: RateHistory, lim
             rows.append(sums)
             keys = count
     return KeyedSums(total, rows, keys - len(rows))
+
+
+def _by_element(grouping: Grouping, amounts: _AmountColumns) -> str:
+    """Return the SQL that sums the rows again, for each element of the list that their key starts with."""
+    the_list = "report_key"
+    other_keys = "''"
+    if len(grouping.keys) > 1:
+        # JSON escapes the separator, so the first one ends the list.
+        list_end = f"{'strpos' if is_postgres() else 'instr'}(report_key, '{KEY_SEPARATOR}')"
+        the_list = f"substr(report_key, 1, {list_end} - 1)"
+        other_keys = f"substr(report_key, {list_end})"
+    elements = f"json_array_elements_text({the_list}::json)" if is_postgres() else f"json_each({the_list})"
+    return _BY_ELEMENT.format(
+        sums=amounts.sums, names=amounts.names, empty=grouping.empty_list_key, elements=elements, other_keys=other_keys
+    )
 
 
 def sum_amounts(keys: Sequence[str], filters: UsageFilter, rates: RateHistory) -> list[list[Sums]]:

@@ -191,41 +191,45 @@ def _describe_users(default: Mapping[str, Any], budgets: Sequence[Mapping[str, A
 
 def usage_table(report: Mapping[str, Any]) -> str:
     """Lay out a row for each group of a usage report, and the total. Rich would take seconds for a long report."""
-    headings = [report["by"], "documents", "pages", "credits", "dollars"]
+    groupings = report["by"].split(",")
+    headings = [*groupings, "documents", "pages", "credits", "dollars"]
     if any(row.get("saved_credits") for row in (report, *report["rows"])):
         headings.append("credits saved")
     *dollars, total_dollars = format_dollar_column(row["usd"] for row in (*report["rows"], report))
     rows = []
     for row, usd in zip(report["rows"], dollars, strict=True):
-        label = printable(_usage_label(row, report["by"]))
-        rows.append((label, *_usage_cells(row, usd)))
-    total = ("total", *_usage_cells(report, total_dollars))
+        keys = row.get("keys") or {report["by"]: row["key"]}
+        labels = [printable(_usage_label(row, grouping, keys[grouping])) for grouping in groupings]
+        rows.append((*labels, *_usage_cells(row, usd)))
+    total = ("total", *[""] * (len(groupings) - 1), *_usage_cells(report, total_dollars))
     widths = [max(cell_len(row[index]) for row in (headings, *rows, total)) for index in range(len(headings))]
 
     def line(cells: Sequence[str]) -> str:
-        key = cells[0] + " " * (widths[0] - cell_len(cells[0]))
-        numbers = (cell.rjust(width) for cell, width in zip(cells[1:], widths[1:], strict=False))
-        return " " + "   ".join([key, *numbers])
+        padded = []
+        for index, (cell, width) in enumerate(zip(cells, widths, strict=False)):
+            padding = " " * (width - cell_len(cell))
+            padded.append(cell + padding if index < len(groupings) else padding + cell)
+        return " " + "   ".join(padded)
 
     rule = " " + "-" * (len(line(headings)) - 1)
     return "\n".join(["", line(headings), rule, *map(line, rows), "", line(total), ""])
 
 
-def _usage_label(row: Mapping[str, Any], grouped_by: str) -> str:
-    if grouped_by == "user":
-        return _user_label(row)
-    if grouped_by == "provenance":
-        return provenance_label(row["key"])
-    return str(row["key"])
+def _usage_label(row: Mapping[str, Any], grouping: str, key: str) -> str:
+    if grouping == "user":
+        return _user_label(row, key)
+    if grouping == "provenance":
+        return provenance_label(key)
+    return key
 
 
-def _user_label(row: Mapping[str, Any]) -> str:
+def _user_label(row: Mapping[str, Any], user_id: str) -> str:
     """Name a user. The id stays, because names are neither unique nor verified, and a budget is set by the id."""
-    if row["key"] == str(NO_USER):
+    if user_id == str(NO_USER):
         return "(no user)"
     if "user_name" in row:
-        return f"{short_name(row['user_name'])} ({row['key']})"
-    return str(row["key"])
+        return f"{short_name(row['user_name'])} ({user_id})"
+    return user_id
 
 
 def _usage_cells(row: Mapping[str, Any], dollars: str) -> tuple[str, ...]:

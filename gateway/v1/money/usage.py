@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import csv
 import io
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Final, Self
 from zoneinfo import ZoneInfo
@@ -18,6 +19,7 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.parameters import (
     ChoiceParameter,
+    ChoicesParameter,
     Rejection,
     TextParameter,
     TimeBoundParameter,
@@ -39,19 +41,24 @@ from models.money.usage import Calendar, GroupBy, Usage, UsageFilter, UsageRow, 
 
 MAX_CONCURRENT_REPORTS: Final = 2
 """A report may aggregate years of data, on the same thread pool that accepts submissions."""
-COLUMNS: Final = ("key", "documents", "pages", "credits", "usd")
+COLUMNS: Final = ("documents", "pages", "credits", "usd", "saved_credits", "saved_usd")
 FORMULA_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r", "\n", "＝", "＋", "－", "＠")
 """Characters that can start a spreadsheet formula (OWASP, CSV injection)."""
 
 CSV: Final = "text/csv; charset=utf-8"
 
 _INVALID: Final = Rejection(422, RequestRejected.reason)
-BY: Final = ChoiceParameter("by", "How to group the rows. Default: `day`.", choices=GroupBy, rejection=_INVALID)
+BY: Final = ChoicesParameter(
+    "by",
+    "How to group the rows. Give several for a row per combination. Default: `day`.",
+    choices=GroupBy,
+    rejection=_INVALID,
+)
 SINCE: Final = TimeBoundParameter(
-    "since", "The start of the period: a time, the beginning of a day, or an age (`7d`).", rejection=_INVALID
+    "since", "The start of the period: a time, the beginning of a day or month, or an age (`7d`).", rejection=_INVALID
 )
 UNTIL: Final = TimeBoundParameter(
-    "until", "The end of the period: a time, the end of a day, or an age.", is_end=True, rejection=_INVALID
+    "until", "The end of the period: a time, the end of a day or month, or an age.", is_end=True, rejection=_INVALID
 )
 TENANT: Final = TextParameter(
     "tenant", "Report only this tenant. Other tenants require the admin scope.", rejection=_INVALID
@@ -74,7 +81,8 @@ class UsageSums(ResponseModel):
 class UsageLine(UsageSums):
     """The settled usage of one group in the report. It has its own savings if the report has any."""
 
-    key: str = Field(description="The group's value, such as a day or a tenant.")
+    key: str = Field(description="The group's value, such as a day or a tenant, or several joined by slashes.")
+    keys: Omittable[dict[str, str]] = Field(default=None, description="With several groupings, the value of each.")
     user_name: Omittable[str] = Field(default=None, description="The name that an app last sent for this user.")
     user_email: Omittable[str] = Field(default=None, description="The e-mail address that came with that name.")
     saved_credits: Omittable[Number] = Field(
@@ -87,6 +95,8 @@ class UsageLine(UsageSums):
     @classmethod
     def from_row(cls, row: UsageRow, *, with_savings: bool) -> Self:
         line = cls(key=row.key, documents=row.documents, pages=row.pages, credits=to_credits(row.billed), usd=row.usd)
+        if len(row.keys) > 1:
+            line.keys = {group.value: key for group, key in row.keys.items()}
         if with_savings:
             line.saved_credits = to_credits(row.saved)
             line.saved_usd = row.saved_usd
@@ -104,7 +114,7 @@ class UsageResponse(UsageSums):
     LlamaParse. That is what reuse and routing saved, less `privacy_cost_credits`, and never below 0.
     """
 
-    by: GroupBy = Field(description="What the rows are grouped by.")
+    by: str = Field(description="What the rows are grouped by. Several groupings are joined by commas.")
     since: Time | None = Field(description="The start of the period, or null if it has none.")
     until: Time | None = Field(description="The end of the period, or null if it has none.")
     rows: list[UsageLine] = Field(description="The usage of each group.")
@@ -119,11 +129,11 @@ class UsageResponse(UsageSums):
     )
 
     @classmethod
-    def from_report(cls, report: Usage, by: GroupBy, span: UsageFilter) -> Self:
+    def from_report(cls, report: Usage, by: Sequence[GroupBy], span: UsageFilter) -> Self:
         total = report.total
         has_savings = report.has_savings
         response = cls(
-            by=by,
+            by=",".join(by),
             since=span.since,
             until=span.until,
             documents=total.documents,
@@ -168,45 +178,43 @@ class UsageResource(Resource):
         """
         if (unknown := first_unknown(req, PARAMETERS)) is not None:
             raise _INVALID.problem(f"Unknown parameter {unknown!r}. Valid parameters: {names_of(PARAMETERS)}.")
-        by = BY.parse(req) or GroupBy.DAY
+        by = BY.parse(req) or (GroupBy.DAY,)
         format_name = FORMAT.parse(req)
         span = _parse_span(req, self._clock(), self._settings.budget_timezone)
         async with self._report_limit:
             report = await run_in(self._pool, lambda: usage_report(by, span, Calendar.from_settings(self._settings)))
         if format_name == "csv":
             resp.content_type = CSV
-            resp.text = to_csv(report, by)
+            resp.text = to_csv(report, *by)
         else:
             resp.media = UsageResponse.from_report(report, by, span)
 
 
-def to_csv(report: Usage, by: GroupBy, *, for_excel: bool = False) -> str:
+def to_csv(report: Usage, *by: GroupBy, for_excel: bool = False) -> str:
     """Format the rows as CSV (RFC 4180). Text that a spreadsheet would run as a formula gets a leading apostrophe.
 
-    The columns with the savings, and those with the names of users, are appended if the report has any.
+    The columns with the names of users are appended if the report has any.
 
     Args:
-        for_excel: always add the savings, and a byte order mark, without which Excel assumes a legacy encoding. Quote
+        for_excel: add a byte order mark, without which Excel assumes a legacy encoding. Quote
             every cell, because in some locales a semicolon in a key would start a new one.
     """
-    has_savings = for_excel or report.has_savings
     text = io.StringIO()
     text.write("\ufeff" if for_excel else "")
     writer = csv.writer(text, quoting=csv.QUOTE_ALL if for_excel else csv.QUOTE_MINIMAL)
     has_names = any(row.user for row in report.rows)
-    headings = [by.value, *COLUMNS[1:]]
-    if has_savings:
-        headings += ["saved_credits", "saved_usd"]
+    headings = [*by, *COLUMNS]
     if has_names:
         headings += ["user_name", "user_email"]
     writer.writerow(headings)
     for row in report.rows:
-        amounts = [(row.billed, row.usd), *([(row.saved, row.saved_usd)] if has_savings else [])]
+        amounts = [(row.billed, row.usd), (row.saved, row.saved_usd)]
         cells = [f"{number:f}" for amount, usd in amounts for number in (to_credits(amount).normalize(), usd)]
         if has_names:
             user = row.user or UserName("")
             cells += [_name_cell(user.name), _name_cell(user.email or "")]
-        writer.writerow([_text_cell(row.key), row.documents, row.pages, *cells])
+        keys = list(row.keys.values()) if len(by) > 1 else [row.key]
+        writer.writerow([*map(_text_cell, keys), row.documents, row.pages, *cells])
     return text.getvalue()
 
 

@@ -298,21 +298,32 @@ def _parse_time(text: str) -> str:
 
 
 @click.command()
-@click.option("--by", default="day", show_default=True, type=Choice(GROUPINGS), help="How to group the rows.")
-@click.option("--since", default=None, help="Start: an age (7d, 12h), a date, or a time with a UTC offset.")
-@click.option("--until", default=None, help="End: an age, a date (inclusive), or a time with a UTC offset.")
+@click.option(
+    "--by",
+    multiple=True,
+    default=["day"],
+    show_default=True,
+    type=Choice(GROUPINGS),
+    help="How to group the rows. Repeat it for a row per combination.",
+)
+@click.option(
+    "--since", default=None, help="Start: an age (7d, 12h), a date, a month (2027-01), or a time with a UTC offset."
+)
+@click.option("--until", default=None, help="End: an age, a date or month (inclusive), or a time with a UTC offset.")
 @click.option("--tenant", default=None, help="Filter by tenant.")
 @click.option("--csv", "as_csv", is_flag=True, help="Print CSV.")
 @json_option
 @reads_money
-def usage(by: str, since: str | None, until: str | None, tenant: str | None, as_csv: bool, as_json: bool) -> None:
+def usage(
+    by: Sequence[str], since: str | None, until: str | None, tenant: str | None, as_csv: bool, as_json: bool
+) -> None:
     """Report settled costs. Dates are in the budget's time zone.
 
-    Example: parsegate usage --by tenant --since 7d --csv
+    Example: parsegate usage --by tenant --by month --since 2027-01 --csv
     """
     if as_csv and as_json:
         raise click.UsageError("Use either --csv or --json.")
-    filters = {"by": by, "since": since, "until": until, "tenant": tenant}
+    filters = {"by": ",".join(by), "since": since, "until": until, "tenant": tenant}
     params = {name: value for name, value in filters.items() if value is not None}
     with connect() as client:
         if as_csv:
@@ -326,7 +337,7 @@ def _print_usage(response: Mapping[str, Any]) -> None:
     from parsegate.cli.money_tables import usage_table
 
     click.echo(usage_table(response))
-    if response["by"] == "tag" and response["rows"]:
+    if "tag" in response["by"].split(",") and response["rows"]:
         click.echo("A job with several tags counts in the row of each, and once in the total.")
     if response.get("saved_credits"):
         click.echo(_describe_savings(response))

@@ -96,7 +96,8 @@ def test_usage_reports_settled_costs(run: Start) -> None:
     assert re.search(r"total +1 +7 +7 +\$0\.00875", table)
     assert said(run("usage", "--by", "provenance", "--json"))["credits"] == 7
     head, row = csv.reader(output_of(run("usage", "--by", "tenant", "--csv")).splitlines())
-    assert (head, row) == (["tenant", "documents", "pages", "credits", "usd"], ["default", "1", "7", "7", "0.00875"])
+    assert head == ["tenant", "documents", "pages", "credits", "usd", "saved_credits", "saved_usd"]
+    assert row == ["default", "1", "7", "7", "0.00875", "0", "0"]
     assert said(run("usage", "--until", "2020-01-01", "--json"))["credits"] == 0
     budget = said(run("budget", "show", "--json"))
     assert (budget["spent_usd"], budget["reserved_usd"]) == (0.00875, 0)

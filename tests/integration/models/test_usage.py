@@ -18,6 +18,7 @@ from domain.money.prices import RateHistory
 from domain.reach import Reach
 from models.jobs import records
 from models.money.spending import Spending, spending_since
+from models.money.stored_entries import store_changed_entries
 from models.money.usage import MAX_ROWS, NO_TAG, NO_TOKEN, Calendar, GroupBy, Usage, UsageFilter, usage_report
 from models.tables import Attempt, Job
 from tests.support.database import KINDS, make_submission, state_of
@@ -95,6 +96,31 @@ def test_every_settled_millicredit_is_counted_once(by: GroupBy, rows: dict[str, 
     total = report.total
     assert (total.documents, total.pages, total.billed, total.usd) == (3, 6, 16_500, Decimal("0.020625"))
     assert report.omitted == 0
+
+
+@pytest.mark.usefixtures("spending")
+@pytest.mark.parametrize("is_stored", [False, True])
+def test_several_groupings_give_a_row_for_each_combination(is_stored: bool) -> None:
+    if is_stored:
+        store_changed_entries()
+
+    def rows(*by: GroupBy) -> list[tuple[str, int, int]]:
+        report = usage_report(by, UsageFilter(), CALENDAR)
+        assert (report.total.documents, report.total.billed) == (3, 16_500)
+        return [(row.key, row.documents, row.billed) for row in report.rows]
+
+    assert rows(GroupBy.TENANT, GroupBy.MONTH) == [("acme / 2026-11", 2, 16_500), ("other / 2026-11", 1, 0)]
+    assert rows(GroupBy.DAY, GroupBy.PROVENANCE) == [
+        ("2026-11-24 / real", 2, 11_000),
+        ("2026-11-24 / mock", 1, 0),
+        ("2026-11-25 / real", 1, 5_500),
+    ]
+    assert rows(GroupBy.TIER, GroupBy.TAG, GroupBy.USER) == [
+        (f"agentic / q4 / {USERS[0]}", 1, 15_500),
+        (f"agentic / invoices / {USERS[0]}", 1, 15_500),
+        (f"fast / q4 / {USERS[1]}", 1, 1_000),
+        (f"fast / {NO_TAG} / {UUID(int=0)}", 1, 0),
+    ]
 
 
 @pytest.mark.usefixtures("spending")

@@ -13,6 +13,7 @@ from domain.clock import format_utc
 from domain.money.budgets import GLOBAL_DAY
 from gateway.dependencies import host_now
 from models.admin.tokens import TokenScope
+from parsegate.cli.money_tables import usage_table
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, running_gateway
 from tests.support.money import limit, reserve_credits
@@ -58,11 +59,29 @@ def test_usage_is_filtered_by_time_range(spending: Gateway) -> None:
         ({"since": today}, 10),
         ({"until": today}, 10),
         ({"since": today, "until": today}, 10),
+        ({"since": today[:7], "until": today[:7]}, 10),
+        ({"until": "2020-01"}, 0),
         ({"since": now}, 0),
         ({"until": "2020-01-01"}, 0),
         ({"until": now.replace("Z", "+00:00")}, 10),
     ):
         assert http.get("/v1/usage", params=params).json()["credits"] == credits_amount, params
+
+
+@pytest.mark.parametrize("query", ["by=tenant&by=month", "by=tenant,month", "by=Tenant&by=month&by=tenant"])
+def test_two_groupings_give_a_column_each(spending: Gateway, query: str) -> None:
+    http = spending.client(TokenScope.ADMIN)
+    month = f"{host_now():%Y-%m}"
+    body = http.get(f"/v1/usage?{query}").json()
+    assert body["by"] == "tenant,month"
+    assert [(row["keys"], row["credits"]) for row in body["rows"]] == [
+        ({"tenant": "acme", "month": month}, 8),
+        ({"tenant": "other", "month": month}, 2),
+    ]
+    lines = http.get(f"/v1/usage?{query}&format=csv").text.splitlines()
+    assert lines[0] == "tenant,month,documents,pages,credits,usd,saved_credits,saved_usd"
+    assert lines[1].startswith(f"acme,{month},1,0,8,")
+    assert usage_table(body).splitlines()[3].split() == ["acme", month, "1", "0", "8", "$0.0100"]
 
 
 def test_a_token_sees_its_own_tenants_usage(spending: Gateway) -> None:
@@ -79,7 +98,7 @@ def test_csv_escapes_spreadsheet_formulas(spending: Gateway) -> None:
     answer = spending.client(TokenScope.ADMIN).get("/v1/usage", params={"by": "tag", "format": "csv"})
     assert answer.headers["Content-Type"] == "text/csv; charset=utf-8"
     head, *rows = list(csv.reader(io.StringIO(answer.text)))
-    assert head == ["tag", "documents", "pages", "credits", "usd"]
+    assert head == ["tag", "documents", "pages", "credits", "usd", "saved_credits", "saved_usd"]
     assert {row[0] for row in rows} == {
         "q4",
         "'=cmd|' /C calc'!A0",
@@ -91,7 +110,7 @@ def test_csv_escapes_spreadsheet_formulas(spending: Gateway) -> None:
         "fine",
         'a,b"c',
     }
-    assert ["q4", "2", "0", "10", "0.01250"] in rows
+    assert ["q4", "2", "0", "10", "0.01250", "0", "0"] in rows
 
 
 @pytest.mark.parametrize("kind", ["sqlite"], indirect=True)
@@ -100,7 +119,8 @@ def test_csv_escapes_spreadsheet_formulas(spending: Gateway) -> None:
     [
         "by=planet",
         "by=",
-        "by=day&by=tag",
+        "by=day&by=planet",
+        "since=2026-13",
         "since=yesterday",
         "since=2026-02-30",
         "since=2026-11-24T12:00:00",
