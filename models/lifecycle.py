@@ -25,13 +25,13 @@ from domain.money.budgets import applicable_budgets
 from domain.settings import Mode, Settings
 from models.db.database import Base, database, savepoint, transaction
 from models.db.rows import build_row, columns_of, fields_of
-from models.db.write_batch import Write, insert, insert_once, update, write_batch
+from models.db.write_batch import Write, insert, insert_once, update, upsert, write_batch
 from models.jobs import follow_ups, queue
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.money import direct_bills, ledger
 from models.outbox import job_events, job_webhooks
 from models.outbox.service_events import ServiceEvents
-from models.tables import Attempt, Delivery, Document, History, Job, Result
+from models.tables import Attempt, Delivery, Document, History, Job, Result, SentFile
 
 MAX_WHY_LENGTH: Final = 1000
 
@@ -208,11 +208,18 @@ def _row_writes(before: Snapshot, change: Change, after: Snapshot) -> list[Write
             writes.append(insert(Attempt, columns_of(attempt)))
         else:
             writes.append(update(Attempt, columns, attempt_id=attempt.attempt_id))
+    if change.sent_at is not None:
+        writes.append(_record_upload(after.job, change.sent_at))
     if change.result:
         writes.append(insert(Result, {"job": job.job_id, **change.result}))
     if change.history:
         writes.append(_insert_history(job.job_id, change.history, change.now))
     return writes
+
+
+def _record_upload(job: Job, at: datetime) -> Write:
+    row = {"job": job.job_id, "sha256": job.document.raw_sha256, "sent_at": at, "last_sent_at": at}
+    return upsert(SentFile, row, updates="last_sent_at")
 
 
 def _insert_history(job_id: UUID, entries: list[HistoryEntry], now: datetime) -> Write:

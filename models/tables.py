@@ -367,6 +367,22 @@ class Attempt(Base):
     routing_cost = BigIntegerField(default=0)
 
 
+class SentFile(Base):
+    """A job's upload to the provider, recorded before the first byte leaves (`models.jobs.sent_files`).
+
+    It holds no name or id of a person, so it stays as it is when the document is deleted.
+    """
+
+    job_id: UUID
+    job = ForeignKeyField(Job, column_name="job_id", primary_key=True, on_delete="RESTRICT")
+    sha256 = TextField(null=True)
+    """The file's hash, which its document may no longer have. None if an earlier release or a restore lost it."""
+    sent_at = UtcField()
+    """When the first upload began."""
+    last_sent_at = UtcField()
+    """When the latest upload began. A job uploads again after an error, or if the provider's copy has expired."""
+
+
 class Result(Base):
     """A completed job's result. The content is in the store; `stored_bytes` is the size of all its files.
 
@@ -638,7 +654,7 @@ class PendingWrite(Base):
 
 
 TABLES = (
-    *(Document, Job, Attempt, Result, FollowUp, Delivery, Setting, Token, EndedSession, History),
+    *(Document, Job, Attempt, SentFile, Result, FollowUp, Delivery, Setting, Token, EndedSession, History),
     *(Budget, BudgetWindow, LedgerEntry, SettledSum, Drift, TenantQueuePosition),
     *(UsageEntry, UsageChange, DirectBill),
     *(Permit, PastCall, PastMessage, RateLimitState),

@@ -98,6 +98,7 @@ def record_surplus(context: Context, snapshot: Snapshot, attempt_id: UUID, provi
                 provider_job_id=provider_job.id,
                 base_url=base_url,
                 project_id=provider_job.project_id,
+                created_at=provider_job.created_at,
             ),
         ):
             reopen_erasure(snapshot.job.document_id, context.clock())

@@ -143,6 +143,7 @@ def _adopt(
             key_id=provider.key_id,
             work_key=work_key,
             reservation=reservation,
+            created_at=provider_job.created_at,
         ),
     )
     if outcome:

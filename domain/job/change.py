@@ -93,6 +93,7 @@ class Change:
 
     `job`, `document`, `attempts` and `result` hold columns to write; attempts that the snapshot lacks are new.
     `queue` puts the job at an end of the admission queue, and `wakes_queue` starts an admission pass.
+    `sent_at` records an upload of the job's file to the provider.
     """
 
     snapshot: Snapshot
@@ -101,6 +102,7 @@ class Change:
     document: DocumentColumns = field(default_factory=DocumentColumns)
     attempts: dict[UUID, AttemptColumns] = field(default_factory=dict)
     result: ResultColumns = field(default_factory=ResultColumns)
+    sent_at: datetime | None = None
     history: list[HistoryEntry] = field(default_factory=list)
     postings: list[Posting] = field(default_factory=list)
     drifts: list[Drift] = field(default_factory=list)

@@ -434,6 +434,8 @@ class Adopted(Event):
     key_id: str | None
     work_key: str | None = None
     reservation: Reservation | None = None
+    created_at: datetime | None = None
+    """When the provider created its job."""
 
 
 class SurplusFound(Event):
@@ -443,6 +445,8 @@ class SurplusFound(Event):
     provider_job_id: str
     base_url: str | None
     project_id: str | None
+    created_at: datetime | None = None
+    """When the provider created its job."""
     new_attempt_id: UUID = field(default_factory=uuid4)
 
 

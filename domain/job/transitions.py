@@ -216,6 +216,7 @@ def _upload_started(event: events.UploadStarted, change: Change) -> None:
     if _unsent(change, event.attempt_id).base_url != event.base_url:
         # Whatever becomes of the upload, an erasure now knows where to look for the file.
         change.set_attempt(event.attempt_id, base_url=event.base_url, file_id=None)
+    change.sent_at = change.now
     change.job["due_at"] = event.due_at
 
 
@@ -499,6 +500,7 @@ def _adopted(event: events.Adopted, change: Change) -> None:
             _give_up_unsent(change, change.active.attempt_id, why)
         _require(change.state is JobState.RESERVED)
         _open_attempt(change, attempt_id, Provenance.REAL, event.reservation)
+    _record_lost_upload(change, event.created_at)
     change.set_attempt(attempt_id, base_url=event.base_url, key_id=event.key_id, submitted_at=change.now)
     change.move_attempt(attempt_id, AttemptState.SUBMITTING, why)
     change.move_job(JobState.SUBMITTING, "reconciler", why, change.now)
@@ -513,6 +515,7 @@ def _surplus_found(event: events.SurplusFound, change: Change) -> None:
     )
     why = f"the provider created job {event.provider_job_id} for an abandoned attempt"
     change.drifts.append(Drift(event.attempt_id, DriftKind.SURPLUS, None, why))
+    _record_lost_upload(change, event.created_at)
     if attempt.base_url is None:
         # A restored database may not know of the upload. An erasure looks for the file at the attempt's address.
         change.set_attempt(event.attempt_id, base_url=event.base_url)
@@ -693,6 +696,12 @@ def _reserve_for(change: Change, attempt_id: UUID, reservation: events.Reservati
     change.postings.append(
         Posting("reserve", attempt_id, f"{job.tier}, pages: {reservation.pages}", reservation.amount)
     )
+
+
+def _record_lost_upload(change: Change, created_at: datetime | None) -> None:
+    """Record the upload that preceded a provider job, if a restored database knows of none."""
+    if all(attempt.base_url is None for attempt in change.snapshot.attempts):
+        change.sent_at = created_at or change.now
 
 
 def _bind(change: Change, event: events.Created, hint: str | None) -> None:

@@ -15,10 +15,11 @@ from models.db.database import Base, database, is_postgres, retry_on_reconnect, 
 
 
 class Write(NamedTuple):
-    """An UPDATE or INSERT whose SQL ends in a WHERE clause."""
+    """An UPDATE or INSERT whose SQL ends in a WHERE clause, which `on_conflict` follows."""
 
     sql: str
     parameters: Sequence[Any]
+    on_conflict: str = ""
 
 
 def update(model: type[Base], columns: Mapping[str, Any], **where: Any) -> Write:
@@ -35,8 +36,15 @@ def insert(model: type[Base], *rows: Mapping[str, Any]) -> Write:
 
 def insert_once(model: type[Base], row: Mapping[str, Any]) -> Write:
     """Insert a row unless it conflicts with another. Only the first write of a batch can be of this kind."""
-    sql, parameters = insert(model, row)
-    return Write(f"{sql} ON CONFLICT DO NOTHING", parameters)
+    return insert(model, row)._replace(on_conflict=" ON CONFLICT DO NOTHING")
+
+
+def upsert(model: Any, row: Mapping[str, Any], *, updates: str) -> Write:
+    """Insert a row. If its primary key exists, set only the field `updates` of that row."""
+    key = model._meta.primary_key.column_name
+    column = model._meta.fields[updates].column_name
+    on_conflict = f' ON CONFLICT ("{key}") DO UPDATE SET "{column}" = excluded."{column}"'
+    return insert(model, row)._replace(on_conflict=on_conflict)
 
 
 def write_batch(writes: Sequence[Write]) -> bool:
@@ -46,19 +54,19 @@ def write_batch(writes: Sequence[Write]) -> bool:
     """
     if not is_postgres():
         with transaction():
-            return all(database.run_sql(*write).rowcount for write in writes)
+            return all(database.run_sql(write.sql + write.on_conflict, write.parameters).rowcount for write in writes)
     parameters = [parameter for write in writes for parameter in write.parameters]
-    sql = _chained(tuple(write.sql for write in writes))
+    sql = _chained(tuple((write.sql, write.on_conflict) for write in writes))
     return retry_on_reconnect(lambda: database.run_sql(sql, parameters).fetchone() is not None)
 
 
 @cache
-def _chained(statements: tuple[str, ...]) -> str:
+def _chained(statements: tuple[tuple[str, str], ...]) -> str:
     # Each step reads the one before it. Otherwise PostgreSQL would run them in no particular order.
-    steps = [
-        f"step{number} AS ({sql}{f' AND EXISTS (SELECT FROM step{number - 1})' if number else ''} RETURNING 1)"
-        for number, sql in enumerate(statements)
-    ]
+    steps = []
+    for number, (sql, on_conflict) in enumerate(statements):
+        after_previous = f" AND EXISTS (SELECT FROM step{number - 1})" if number else ""
+        steps.append(f"step{number} AS ({sql}{after_previous}{on_conflict} RETURNING 1)")
     return f"WITH {', '.join(steps)} SELECT 1 FROM step{len(steps) - 1}"
 
 
