@@ -474,7 +474,7 @@ class Budget(Base):
     changed_at = UtcField()
     changed_by = TextField()
     inherited = BooleanField(default=False)
-    """The user has no limit of their own, so this one is a copy of that of ``each-user``."""
+    """It has no limit of its own, or was removed. `amount` is a copy of its default's limit, or NULL without one."""
 
 
 class BudgetWindow(Base):

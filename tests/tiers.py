@@ -81,7 +81,7 @@ QUICK_BY_PROMISE = {
     ),
     "The budget is never exceeded": (
         "integration/actors/admission/test_budgets.py",
-        "integration/actors/admission/test_each_user.py",
+        "integration/actors/admission/test_default_budgets.py",
         "integration/actors/admission/test_headroom.py",
         "integration/actors/admission/test_page_limits.py",
         "integration/actors/admission/test_tenant_user_budgets.py",

@@ -27,17 +27,23 @@ CHANGED_BY_SETTING: Final = "setting"
 
 
 class BudgetScope(StrEnum):
-    """What a budget applies to: all spending, a tenant, a user, a token, or each user who has no limit of their own."""
+    """What a budget applies to: all spending, a tenant, a user, a token, or each tenant or user without a limit."""
 
     GLOBAL = "global"
     TENANT = "tenant"
     USER = "user"
     TOKEN = "token"
+    EACH_TENANT = "each-tenant"
     EACH_USER = "each-user"
 
     @property
+    def is_default(self) -> bool:
+        """True for a limit that tenants or users inherit. Nothing is booked to it."""
+        return self in {BudgetScope.EACH_TENANT, BudgetScope.EACH_USER}
+
+    @property
     def has_subject(self) -> bool:
-        return self not in {BudgetScope.GLOBAL, BudgetScope.EACH_USER}
+        return self is not BudgetScope.GLOBAL and not self.is_default
 
 
 class Period(StrEnum):
@@ -52,10 +58,11 @@ class BudgetKey:
     """Identifies a budget: ``global/day``, ``tenant:acme/month``, ``user:12345/day``, ``token:uploads/day``.
 
     ``user@acme:12345/day`` applies in that tenant only. If a key names no tenant, a UUID applies in every tenant, and
-    any other id in the default one. ``each-user/day`` is the limit of every user who has none of their own.
+    any other id in the default one. ``each-user/day`` is the limit of every user who has none of their own, and
+    ``each-tenant/day`` that of every such tenant except the default one.
 
     Args:
-        subject: the tenant name, token name or user id as given; empty for ``global`` and ``each-user``.
+        subject: the tenant name, token name or user id as given; empty for the other scopes.
         tenant: the only tenant in which a user's budget applies; otherwise empty.
     """
 
@@ -86,15 +93,33 @@ class BudgetKey:
         return str(internal_id(self.tenant, parse_caller_id(self.subject))) if self.tenant else self.subject
 
     @cached_property
-    def limit_sources(self) -> tuple[BudgetKey, ...]:
-        """The budgets that decide which limit a user in a tenant inherits; none for any other budget.
+    def default(self) -> BudgetKey | None:
+        """The budget whose limit applies if this one has none of its own: ``each-user``, ``each-tenant`` or None."""
+        if self.scope is BudgetScope.USER and self.subject != str(NO_USER):
+            return BudgetKey(BudgetScope.EACH_USER, self.period)
+        if self.scope is BudgetScope.TENANT and self.subject != DEFAULT_TENANT:
+            return BudgetKey(BudgetScope.EACH_TENANT, self.period)
+        return None
 
-        The first is ``each-user``. For a UUID, the second is the user's budget in every tenant, which wins over it.
+    @property
+    def spans_tenants(self) -> bool:
+        """True for a user's budget that applies in every tenant."""
+        return self.scope is BudgetScope.USER and not self.tenant
+
+    @cached_property
+    def limit_sources(self) -> tuple[BudgetKey, ...]:
+        """The budgets that decide which limit a tenant, or a user in a tenant, inherits; none for any other budget.
+
+        The first is `default`. For a user with a UUID, the second is their budget in every tenant, which wins over it.
         """
-        if not self.tenant or self.subject == str(NO_USER):
+        if self.default is None or self.spans_tenants:
             return ()
-        default, user_id = each_user_budget(self.period), parse_caller_id(self.subject)
-        return (default,) if isinstance(user_id, str) else (default, user_budget(None, user_id, self.period))
+        if self.scope is BudgetScope.TENANT:
+            return (self.default,)
+        user_id = parse_caller_id(self.subject)
+        if isinstance(user_id, str):
+            return (self.default,)
+        return self.default, user_budget(None, user_id, self.period)
 
     @property
     def description(self) -> str:
@@ -104,6 +129,8 @@ class BudgetKey:
             return f"the {adjective} budget"
         if self.scope is BudgetScope.EACH_USER:
             return f"the {adjective} budget of each user"
+        if self.scope is BudgetScope.EACH_TENANT:
+            return f"the {adjective} budget of each tenant"
         where = f" in tenant {self.tenant}" if self._names_tenant else ""
         return f"the {adjective} budget of {self.scope.value} {self.subject}{where}"
 
@@ -115,7 +142,7 @@ class BudgetKey:
 
 GLOBAL_DAY: Final = BudgetKey(BudgetScope.GLOBAL, Period.DAY)
 DEFAULT_LIMIT: Final = "default"
-"""Given as a user's limit, it removes that limit, so that ``each-user`` applies."""
+"""Given as the limit of a tenant or a user, it removes that limit, so that `BudgetKey.default` applies."""
 
 
 @lru_cache(maxsize=1024)
@@ -145,7 +172,7 @@ def parse_budget_key(text: str) -> BudgetKey:
     if not is_known_scope or is_bad_subject or BudgetScope(scope).has_subject != bool(subject):
         raise RequestRejected(
             f"Invalid budget {text[:80]!r}. "
-            "Use global, tenant:NAME, token:NAME, each-user, user:ID or user@TENANT:ID, "
+            "Use global, tenant:NAME, token:NAME, each-tenant, each-user, user:ID or user@TENANT:ID, "
             "optionally followed by /day or /month. "
             "A name or id that contains a slash needs the period."
         )
@@ -163,11 +190,6 @@ def user_budget(tenant: str | None, user_id: CallerId, period: Period) -> Budget
         return BudgetKey(BudgetScope.USER, period, user_id, tenant or DEFAULT_TENANT)
     assert not is_derived(user_id), "a budget is named by the user's id as given"
     return BudgetKey(BudgetScope.USER, period, str(user_id), tenant or "")
-
-
-def each_user_budget(period: Period) -> BudgetKey:
-    """Return the key of the limit for users who have none of their own."""
-    return BudgetKey(BudgetScope.EACH_USER, period)
 
 
 def applicable_budgets(tenant: str, user_id: CallerId, token: str | None) -> Sequence[BudgetKey]:

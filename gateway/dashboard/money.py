@@ -28,7 +28,7 @@ from domain.money.prices import CreditRate
 from domain.money.settlement import DriftKind
 from domain.reach import Reach
 from domain.settings import SIMULATOR_KEY, Settings
-from gateway.v1.money.budget import MAX_LISTED_USERS, users_by_default, visible_balances
+from gateway.v1.money.budget import MAX_LISTED_USERS, inherited_by_default, visible_balances
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.user_names import UserName, latest_user_names
 from models.money import drifts
@@ -275,7 +275,7 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings, *, all_user
     viewer, zone = Viewer(bearer), settings.budget_timezone
     formatter, day = Formatter.at(now, settings), window_at(Period.DAY, now, zone)
     visible = [one for one in visible_balances(bearer, now, zone) if not one.is_placeholder]
-    users = users_by_default(bearer, visible, now, zone)
+    users = inherited_by_default(bearer, visible, now, zone)
     by_budget = forecast_budgets(visible, now, zone)
     spent = _spent_today(day, viewer, formatter)
     tenants, others = tenant_views(spent.tenants)

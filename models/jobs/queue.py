@@ -271,7 +271,7 @@ def _is_outside(key: BudgetKey) -> Any:
     match key.scope:
         case BudgetScope.GLOBAL:
             return Value(False)
-        case BudgetScope.EACH_USER:  # It limits jobs only through their users' budgets.
+        case BudgetScope.EACH_USER | BudgetScope.EACH_TENANT:  # They limit jobs only through inherited budgets.
             return Value(True)
         case BudgetScope.TENANT:
             return Job.tenant != key.subject

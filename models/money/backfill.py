@@ -17,7 +17,7 @@ from models.tables import Attempt, BudgetWindow, Document, Job, LedgerEntry
 def backfill_windows(keys: Sequence[BudgetKey], window: Window, now: datetime) -> None:
     """Post the window's existing reservations and spending to new budgets, even if they exceed the limits.
 
-    Several keys must be of different users, because an attempt is posted only to the first that applies.
+    Several keys must be of different users or tenants, because an attempt is posted only to the first that applies.
     """
     budget = Case(None, [(_applies(key), str(key)) for key in keys]).cast("TEXT")
     in_scope = budget.is_null(False)

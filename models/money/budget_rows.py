@@ -1,7 +1,7 @@
-"""Looks up the budgets that apply, including those that users inherit from ``each-user``.
+"""Looks up the budgets that apply, including those inherited from ``each-user`` and ``each-tenant``.
 
-Nothing is posted to ``each-user`` itself. A user gets a budget with a copy of its limit, marked `inherited`, which the
-ledger treats like any other. The row is stored with the user's first reservation, and is only made up until then.
+Nothing is posted to such a default itself. A user or tenant gets a budget with a copy of its limit, marked `inherited`,
+which the ledger treats like any other. The row is stored with the first reservation, and is only made up until then.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def store_inherited(budget: str) -> None:
 
 
 def default_for(key: BudgetKey, stored: Mapping[str, Budget]) -> Budget | None:
-    """The row of ``each-user``, if it limits a budget that has no limit of its own. `stored` has rows by name."""
+    """The row of a budget's default, if it applies while the budget has no limit. `stored` has rows by name."""
     if not key.limit_sources:
         return None
     default, *in_every_tenant = (stored.get(str(source)) for source in key.limit_sources)

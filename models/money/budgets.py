@@ -1,8 +1,8 @@
-"""Set, change and read budgets. A change takes effect in every process as soon as it commits."""
+"""Set, change, remove and read budgets. A change takes effect in every process as soon as it commits."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
@@ -22,21 +22,18 @@ from domain.money.budgets import (
     Period,
     Window,
     applicable_budgets,
-    each_user_budget,
     parse_budget_key,
     window_at,
 )
 from models.admin.audit_log import ChangeKind, find_last_change, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
-from models.money import each_user
+from models.money import inheritance
 from models.money.backfill import backfill_windows
 from models.money.budget_rows import find_budgets, store_inherited
 from models.money.ledger import lock_exclusively, open_window
 from models.service_tables import Token
 from models.tables import Budget, BudgetWindow, Document, Job
-
-_SCOPES_OF_USERS: Final = frozenset({BudgetScope.USER, BudgetScope.EACH_USER})
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
@@ -49,7 +46,7 @@ class Balance:
         amount: the limit per window; None means unlimited.
         usd, extra_usd: the limit and the increase as entered, if they were given in dollars.
         extra: the temporary increase; 0 once it has expired.
-        is_inherited: the user has no limit of their own, so this one is that of ``each-user``.
+        is_inherited: it has no limit of its own, so this one is that of ``each-user`` or ``each-tenant``.
         is_placeholder: no daily budget was ever set, so its limit is zero.
     """
 
@@ -139,8 +136,8 @@ def set_budget(
     usd_text = None if usd is None else f"{usd:f}"
     window = window_at(key.period, now, zone)
     with transaction():
-        if key.scope in _SCOPES_OF_USERS or not _is_set(key):
-            # Block concurrent ledger postings while the existing reservations are counted.
+        if key != GLOBAL_DAY or not _is_set(key):
+            # Block a concurrent removal, and ledger postings while the existing reservations are counted.
             lock_exclusively()
         existing = Budget.get_or_none(Budget.budget == str(key))
         before = None if existing is None or existing.inherited else _audit_value(existing.amount, existing.usd)
@@ -155,20 +152,45 @@ def set_budget(
         if existing is None:
             Budget.insert(budget=str(key), amount=amount, usd=usd_text, changed_at=now, changed_by=initiator).execute()
             open_window(str(key), window.name)
-            if key.scope is not BudgetScope.EACH_USER:
+            if not key.scope.is_default:
                 backfill_windows([key], window, now)
         else:
             Budget.update(usd=usd_text).where(Budget.budget == str(key)).execute()
             _update_budget(key, window, now, initiator, amount=amount)
             if existing.inherited:
                 _set_inherited(existing, window, now, initiator, inherited=False)
-        if key.scope in _SCOPES_OF_USERS:
-            each_user.apply_default(key.period, window, initiator=initiator, now=now)
+        _update_inherited(key, window, now, initiator)
+
+
+def remove_budget(key: BudgetKey, *, initiator: str, now: datetime, zone: ZoneInfo) -> bool:
+    """Remove a budget's own limit and its increase. Return False if it has no limit of its own.
+
+    The limit of ``each-user`` or ``each-tenant`` then applies, now or once it is set. The ledger keeps the budget's
+    amounts and goes on counting, so a limit that is set again starts from what was spent. Waiting jobs are not woken.
+
+    Raises:
+        RequestRejected: it is the global daily budget.
+    """
+    if key == GLOBAL_DAY:
+        raise RequestRejected(
+            "The global daily budget cannot be removed, because paid work needs it. Set it to unlimited instead."
+        )
+    window = window_at(key.period, now, zone)
+    with transaction():
+        lock_exclusively()
+        existing = Budget.get_or_none(Budget.budget == str(key))
+        if existing is None or existing.inherited:
+            return False
+        _set_increase(key, window, now, initiator, inheritance.NO_INCREASE)
+        if key.scope.is_default:
+            inheritance.apply_increase(existing, window, now)
+        remove_own_limit(key, initiator=initiator, now=now, zone=zone)
+    return True
 
 
 def remove_own_limit(key: BudgetKey, *, initiator: str, now: datetime, zone: ZoneInfo) -> None:
-    """Remove a user's own limit, so that ``each-user`` applies, now or once it is set. The user's spending is kept."""
-    assert key.scope is BudgetScope.USER
+    """Like `remove_budget`, but an increase of the budget's own stays, on top of the inherited limit."""
+    assert key != GLOBAL_DAY
     window = window_at(key.period, now, zone)
     with transaction():
         lock_exclusively()
@@ -176,20 +198,42 @@ def remove_own_limit(key: BudgetKey, *, initiator: str, now: datetime, zone: Zon
         if existing is None or existing.inherited:
             return
         before = _audit_value(existing.amount, existing.usd)
-        after = {"follows": str(each_user_budget(key.period))}
+        after = {"removed": True} if _find_default(key) is None else {"follows": str(key.default)}
         record_change(ChangeKind.BUDGET_LIMIT, str(key), initiator=initiator, now=now, before=before, after=after)
+        Budget.update(usd=None).where(Budget.budget == str(key)).execute()
+        _update_budget(key, window, now, initiator, amount=None)
         _set_inherited(existing, window, now, initiator, inherited=True)
-        each_user.apply_default(key.period, window, initiator=initiator, now=now)
+        _update_inherited(key, window, now, initiator)
+
+
+def _find_default(key: BudgetKey) -> Budget | None:
+    """Return the row of a budget's default, if that is set."""
+    if key.default is None:
+        return None
+    default: Budget | None = Budget.get_or_none(Budget.budget == str(key.default), ~Budget.inherited)
+    return default
+
+
+def _update_inherited(key: BudgetKey, window: Window, now: datetime, initiator: str) -> None:
+    """Update the inherited limits that depend on a budget whose limit has changed."""
+    default_key = key if key.scope.is_default else key.default
+    if default_key is not None:
+        inheritance.apply_default(default_key, window, initiator=initiator, now=now)
 
 
 def _set_inherited(row: Budget, window: Window, now: datetime, initiator: str, *, inherited: bool) -> None:
-    """Start or stop inheriting. The increase of ``each-user`` comes and goes with its limit, and an own one stays."""
+    """Start or stop inheriting. The default's increase comes and goes with its limit, and an own one stays."""
     key = parse_budget_key(row.budget)
-    default = Budget.get_or_none(Budget.budget == str(each_user_budget(key.period)))
-    increase = each_user.increase_of(default if inherited else None)
-    if each_user.has_own_increase(row, default, now):
-        increase = each_user.increase_of(row)
-    Budget.update(inherited=inherited, extra_usd=increase["extra_usd"]).where(Budget.budget == row.budget).execute()
+    default = _find_default(key)
+    increase = inheritance.increase_of(default if inherited else None)
+    if inheritance.has_own_increase(row, default, now):
+        increase = inheritance.increase_of(row)
+    Budget.update(inherited=inherited).where(Budget.budget == row.budget).execute()
+    _set_increase(key, window, now, initiator, increase)
+
+
+def _set_increase(key: BudgetKey, window: Window, now: datetime, initiator: str, increase: Mapping[str, Any]) -> None:
+    Budget.update(extra_usd=increase["extra_usd"]).where(Budget.budget == str(key)).execute()
     _update_budget(key, window, now, initiator, extra=increase["extra"], extra_until=increase["extra_until"])
 
 
@@ -222,7 +266,7 @@ def grant_extra(
         )
     window = window_at(key.period, now, zone)
     with transaction():
-        if key.scope in _SCOPES_OF_USERS:
+        if key != GLOBAL_DAY:
             lock_exclusively()
         before = _get_row(key)
         store_inherited(str(key))
@@ -230,20 +274,20 @@ def grant_extra(
         record_change(ChangeKind.BUDGET_INCREASE, str(key), initiator=initiator, now=now, after=after)
         Budget.update(extra_usd=None if usd is None else f"{usd:f}").where(Budget.budget == str(key)).execute()
         _update_budget(key, window, now, initiator, extra=extra, extra_until=until)
-        if key.scope is BudgetScope.EACH_USER:
-            each_user.apply_increase(before, window, now)
+        if key.scope.is_default:
+            inheritance.apply_increase(before, window, now)
 
 
 def list_balances(now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
-    """Return the current balance of every budget that was set, global budgets first. Inherited ones are left out."""
+    """Return the current balance of every budget with a limit of its own, global budgets first."""
     with reading():
         found = _load_balances(list(Budget.select().where(~Budget.inherited)), now, zone)
     return sorted(found, key=lambda balance: (balance.key.scope is not BudgetScope.GLOBAL, str(balance.key)))
 
 
-def list_inherited_balances(period: Period, now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
-    """Return the balances of the users who have reserved or spent under ``each-user`` in its window, highest first."""
-    window = window_at(period, now, zone)
+def list_inherited_balances(default_key: BudgetKey, now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
+    """Return the balances of those who have reserved or spent under a default in its window, highest first."""
+    window = window_at(default_key.period, now, zone)
     query: Any = Budget.select(Budget, BudgetWindow)
     query = query.join(BudgetWindow, on=BudgetWindow.budget == Budget.budget, attr="state")
     is_used = BudgetWindow.reserved + BudgetWindow.spent > 0
@@ -251,14 +295,15 @@ def list_inherited_balances(period: Period, now: datetime, zone: ZoneInfo) -> Se
         Budget.inherited, Budget.amount.is_null(False), BudgetWindow.window_name == window.name, is_used
     )
     with reading():
-        found = [_build_balance(row, window, row.state, now) for row in query]
+        rows = [row for row in query if inheritance.inherits_from(row, default_key)]
+    found = [_build_balance(row, window, row.state, now) for row in rows]
     return sorted(found, key=lambda balance: (-balance.used, str(balance.key)))
 
 
 def find_balances(keys: Sequence[BudgetKey], now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
     """Return the current balances of those `keys` that have a budget, which may be inherited."""
     with reading():
-        return _load_balances(find_budgets(keys), now, zone)
+        return _load_balances([row for row in find_budgets(keys) if _applies(row)], now, zone)
 
 
 def get_balance(key: BudgetKey, now: datetime, zone: ZoneInfo) -> Balance:
@@ -270,12 +315,17 @@ def get_balance(key: BudgetKey, now: datetime, zone: ZoneInfo) -> Balance:
 def _get_row(key: BudgetKey) -> Budget:
     """Return a budget's row, or raise `NotFound` if the budget is neither set nor inherited."""
     for row in find_budgets([key]):
-        if not row.inherited or row.amount is not None:
+        if _applies(row):
             return row
     hint = ""
-    if key.scope is BudgetScope.USER and not key.tenant:
+    if key.spans_tenants:
         hint = f" What the user inherits from each-user is named user@TENANT:{key.subject}/{key.period}."
     raise NotFound(f"No limit is set for {key.description}.{hint}")
+
+
+def _applies(row: Budget) -> bool:
+    """False for a budget that was removed and inherits no limit. Its row only keeps counting."""
+    return not row.inherited or row.amount is not None
 
 
 def is_known_subject(key: BudgetKey) -> bool:
@@ -283,7 +333,7 @@ def is_known_subject(key: BudgetKey) -> bool:
     subject = key.internal_subject
     queries: Sequence[Any]
     match key.scope:
-        case BudgetScope.GLOBAL | BudgetScope.EACH_USER:
+        case BudgetScope.GLOBAL | BudgetScope.EACH_TENANT | BudgetScope.EACH_USER:
             return True
         case BudgetScope.TENANT:
             queries = Token.select().where(Token.tenant == subject), Job.select().where(Job.tenant == subject)

@@ -5,7 +5,7 @@ and the limit is part of the UPDATE that reserves, so two processes cannot both 
 
 The lock order is job, attempt, then budget windows by name. Every posting also takes an advisory lock in shared mode.
 Creating a budget takes it exclusively, before any other lock, because it counts existing reservations and must not miss
-a concurrent one. So does a change of what users inherit from ``each-user``.
+a concurrent one. So does a change of any but the global daily budget, since it may change what is inherited.
 """
 
 from __future__ import annotations

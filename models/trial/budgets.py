@@ -10,7 +10,7 @@ from peewee import SQL, DatabaseError
 
 from domain.errors import ParsegateError, StoreUnavailable
 from domain.money.amounts import Millicredits, format_credits_with_unit, format_usd
-from domain.money.budgets import GLOBAL_DAY, BudgetScope, parse_budget_key
+from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from models.admin.runtime_settings import find_setting, put_setting
 from models.db.database import reading, server_now, transaction
 from models.money.budgets import set_budget
@@ -57,8 +57,8 @@ def copy_budgets_once(databases: Databases, zone: ZoneInfo) -> list[str]:
 def _is_missing(trial: Budget, live: Budget | None) -> bool:
     """True if the live data lacks a limit or has a higher one. One that was set there later wins."""
     if live is None:
-        # Unlimited is the same as absent, unless it exempts a user from each-user.
-        return trial.amount is not None or parse_budget_key(trial.budget).scope is BudgetScope.USER
+        # Unlimited is the same as absent, unless it exempts a user or a tenant from a default.
+        return trial.amount is not None or parse_budget_key(trial.budget).default is not None
     is_looser = trial.amount is not None and (live.amount is None or live.amount > trial.amount)
     return is_looser and live.changed_at <= trial.changed_at
 

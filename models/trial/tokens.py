@@ -28,7 +28,7 @@ def read_tokens() -> Tokens:
     """Read the tokens of the open database, including revoked ones."""
     with reading():
         rows = cast("list[dict[str, Any]]", list(Token.select().dicts()))
-        budgets = {budget.budget: budget for budget in Budget.select()}
+        budgets = {budget.budget: budget for budget in Budget.select().where(~Budget.inherited)}
     keys = [BudgetKey(BudgetScope.TOKEN, period, row["name"]) for row in rows for period in Period]
     return Tokens(rows, [(key, budgets[str(key)]) for key in keys if str(key) in budgets])
 

@@ -19,7 +19,6 @@ from domain.money.budgets import (
     BudgetKey,
     BudgetScope,
     Period,
-    each_user_budget,
     parse_budget_key,
     user_budget,
 )
@@ -144,9 +143,11 @@ class EditBudgetPage(_BudgetForm):
         raise RequestRejected("Unknown action. Reload the page and try again.")
 
     def _has_default(self, key: BudgetKey, now: datetime) -> bool:
-        """True for a user's budget while ``each-user`` has a limit for its period."""
-        defaults = find_balances([each_user_budget(key.period)], now, self._settings.budget_timezone)
-        return key.scope is BudgetScope.USER and any(default.amount is not None for default in defaults)
+        """True for a budget whose default has a limit."""
+        if key.default is None:
+            return False
+        defaults = find_balances([key.default], now, self._settings.budget_timezone)
+        return any(default.amount is not None for default in defaults)
 
 
 def _may_remove(balance: Balance, *, has_default: bool) -> bool:

@@ -12,7 +12,7 @@ import falcon.asgi
 
 from domain.errors import NotFound
 from domain.money.amounts import ZERO
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, each_user_budget, user_budget, window_at
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, user_budget, window_at
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import NotFinite, media_type, parse_json, read_body
 from gateway.http.parameters import BoolParameter
@@ -95,7 +95,7 @@ class BudgetResource(Resource):
     ) -> BudgetsResponse:
         now, zone = self._clock(), self._settings.budget_timezone
         visible = visible_balances(bearer, now, zone)
-        users = users_by_default(bearer, visible, now, zone)
+        users = inherited_by_default(bearer, visible, now, zone)
         for balances in users.values():
             visible += balances if all_users else balances[:MAX_LISTED_USERS]
         if changed is not None and (balance := self._find_balance(changed, now)) is not None:
@@ -136,8 +136,7 @@ class BudgetResource(Resource):
 
     def _may_override_default(self, key: BudgetKey, now: datetime) -> bool:
         """True for a user's budget in every tenant, while ``each-user`` is set. It lifts the inherited limits."""
-        is_in_every_tenant = key.scope is BudgetScope.USER and not key.tenant
-        return is_in_every_tenant and self._find_balance(each_user_budget(key.period), now) is not None
+        return key.spans_tenants and key.default is not None and self._find_balance(key.default, now) is not None
 
     def _apply(self, change: BudgetChange, initiator: str, now: datetime) -> None:
         if change.is_default:
@@ -179,22 +178,23 @@ def _warn_unknown_subject(key: BudgetKey, budgets: Sequence[BudgetResponse]) -> 
 
 
 def visible_balances(bearer: Bearer, now: datetime, zone: ZoneInfo) -> list[Balance]:
-    """Return the budgets that were set and that a token can see, and those that the token's user inherits."""
+    """Return the budgets that were set and that a token can see, and those that its tenant and user inherit."""
     visible = [entry for entry in list_balances(now, zone) if can_see_budget(bearer, entry)]
+    own = [BudgetKey(BudgetScope.TENANT, period, bearer.tenant) for period in Period]
     if bearer.given_user_id is not None:
-        own = find_balances([user_budget(bearer.tenant, bearer.given_user_id, period) for period in Period], now, zone)
-        visible += (entry for entry in own if entry.is_inherited and entry.amount is not None)
-    return visible
+        own += [user_budget(bearer.tenant, bearer.given_user_id, period) for period in Period]
+    inherited = [entry for entry in find_balances(own, now, zone) if entry.is_inherited]
+    return visible + [entry for entry in inherited if can_see_budget(bearer, entry)]
 
 
-def users_by_default(
+def inherited_by_default(
     bearer: Bearer, visible: Sequence[Balance], now: datetime, zone: ZoneInfo
 ) -> dict[BudgetKey, Sequence[Balance]]:
-    """Return the users who have spent under each ``each-user`` budget, highest first. Only an admin sees any."""
+    """Return the users or tenants that have spent under each default, highest first. Only an admin sees any."""
     if not bearer.has_scope(TokenScope.ADMIN):
         return {}
-    defaults = (entry.key for entry in visible if entry.key.scope is BudgetScope.EACH_USER and entry.amount is not None)
-    return {key: list_inherited_balances(key.period, now, zone) for key in defaults}
+    defaults = (entry.key for entry in visible if entry.key.scope.is_default and entry.amount is not None)
+    return {key: list_inherited_balances(key, now, zone) for key in defaults}
 
 
 def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
@@ -212,6 +212,8 @@ def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
         BudgetScope.TOKEN: bearer.name,
         # A user's token sees the user's inherited budget instead.
         BudgetScope.EACH_USER: "" if bearer.user_id is None else None,
+        # A tenant's token sees the tenant's inherited budget instead.
+        BudgetScope.EACH_TENANT: None,
     }
     is_own = entry.key.internal_subject == own[entry.key.scope] and entry.key.tenant in {"", bearer.tenant}
     return bearer.has_scope(TokenScope.ADMIN) or is_own

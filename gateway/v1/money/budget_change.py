@@ -22,7 +22,7 @@ from domain.money.amounts import (
     parse_amount,
     parse_amount_or_unlimited,
 )
-from domain.money.budgets import DEFAULT_LIMIT, GLOBAL_DAY, BudgetKey, BudgetScope, parse_budget_key
+from domain.money.budgets import DEFAULT_LIMIT, GLOBAL_DAY, BudgetKey, parse_budget_key
 from domain.spelling import canonical_name
 from gateway.http.text_formats import DurationText, TimeText
 
@@ -46,7 +46,7 @@ PositiveCredits = Annotated[float, Field(gt=0, le=float(MAX_CREDITS))] | AmountT
 BudgetName = Annotated[
     str,
     Field(
-        pattern=rf"^((global|each-user|(tenant|token):[^/\n]{{1,250}}|{_USER})(/day|/month)?|{_USER_WITH_SLASH})$",
+        pattern=rf"^((global|each-tenant|each-user|(tenant|token):[^/\n]{{1,250}}|{_USER})(/day|/month)?|{_USER_WITH_SLASH})$",
         examples=["global/day", "tenant:acme/month", "token:uploads/day", "each-user/day", "user@acme:12345/day"],
     ),
 ]
@@ -81,7 +81,7 @@ class LimitCredits(_BudgetSelector):
 
 
 class DefaultLimit(TypedDict):
-    """Remove a user's own limit, so that `each-user` applies."""
+    """Remove the own limit of a user or a tenant, so that `each-user` or `each-tenant` applies."""
 
     __pydantic_config__ = _FORBID_EXTRA  # type: ignore[misc]
 
@@ -131,7 +131,7 @@ class BudgetChange:
         amount: the new limit, or the temporary increase if `is_extra`. None means unlimited.
         usd: the limit or increase in dollars, if it was given in dollars.
         until: when the increase expires. None for a limit, or when an increase is removed.
-        is_default: the user's own limit is removed, so that ``each-user`` applies.
+        is_default: the budget's own limit is removed, so that its default applies.
     """
 
     key: BudgetKey
@@ -173,8 +173,8 @@ def parse_budget_change(body: object, usd_per_credit: Decimal, now: datetime | N
 
 
 def _default_limit(key: BudgetKey) -> BudgetChange:
-    if key.scope is not BudgetScope.USER:
-        raise RequestRejected("Only a user's limit can be 'default'. To remove another limit, set it to unlimited.")
+    if key.default is None:
+        raise RequestRejected(f"Only a budget under each-user or each-tenant can be 'default', and {key} is not.")
     return BudgetChange(key, None, is_default=True)
 
 

@@ -11,7 +11,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from actors.scheduler.retention import apply_retention
-from domain.money.budgets import Period, each_user_budget
+from domain.money.budgets import parse_budget_key
 from gateway.dependencies import host_now
 from models.admin.tokens import TokenScope, create_token
 from models.tables import Document, Job
@@ -69,7 +69,7 @@ def test_only_open_webuis_uploads_lose_their_prefix(site, agent, name):
 
 @pytest.mark.parametrize("headers", [user(), signed(name="Zoë Example", email="zoe@example.org")], ids=["plain", "jwt"])
 def test_a_user_is_shown_by_name_and_identified_by_id(site, headers, capsys):
-    limit(each_user_budget(Period.DAY), 100)
+    limit(parse_budget_key("each-user/day"), 100)
     site.process(site.pdf(1), headers=headers).raise_for_status()
     with capture_logs() as logs:
         job = send(site, headers)

@@ -230,8 +230,8 @@ def test_whatever_gives_a_user_more_than_each_user_did_wakes_deferred_jobs(gatew
     assert wakes("each-user", "unlimited")
 
 
-@pytest.mark.parametrize("budget", ["global", "each-user", "tenant:acme", "each-user:ada"])
-def test_only_a_user_can_return_to_the_default(gateway: Gateway, budget: str) -> None:
+@pytest.mark.parametrize("budget", ["global", "each-user", "tenant:default", "each-user:ada"])
+def test_only_a_budget_that_inherits_can_return_to_the_default(gateway: Gateway, budget: str) -> None:
     body = {"budget": budget, "limit_usd": "default"}
     assert gateway.client(TokenScope.ADMIN).put("/v1/budget", json=body).status_code == 422
 

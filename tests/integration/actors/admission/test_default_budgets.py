@@ -1,4 +1,4 @@
-"""``each-user`` limits every user who has no limit of their own, counted for each tenant and user."""
+"""``each-user`` and ``each-tenant`` limit those who have no limit of their own, or whose budget was removed."""
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from domain.errors import NotFound
+from domain.errors import NotFound, RequestRejected
 from domain.ids import NO_USER
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
@@ -16,7 +16,7 @@ from domain.money.budgets import GLOBAL_DAY, Period, applicable_budgets, parse_b
 from gateway.dependencies import host_now
 from models.db.database import transaction
 from models.money import ledger, ledger_check
-from models.money.budgets import get_balance, grant_extra, list_balances, remove_own_limit
+from models.money.budgets import get_balance, grant_extra, list_balances, remove_budget, remove_own_limit
 from models.money.thresholds import claim_crossed
 from models.tables import Attempt
 from tests.support.database import KINDS, state_of
@@ -25,6 +25,8 @@ from tests.support.races import overtaken, run_and_disconnect
 from tests.support.world import world_of
 
 EACH_USER = parse_budget_key("each-user/day")
+EACH_TENANT = parse_budget_key("each-tenant/day")
+ACME = parse_budget_key("tenant:acme/day")
 A_UUID = UUID("11111111-2222-4333-8444-555555555555")
 USERS = ["ada", "a/day", A_UUID]
 
@@ -212,3 +214,64 @@ def test_a_user_waits_for_the_next_day_and_holds_up_no_other_user(simulator, tmp
         assert waiting.waits_for == "user:ada/day"
         world.ahead += timedelta(days=1)
         assert world.run_until(waiting, JobState.COMPLETED).cost == 2000
+
+
+def removed(key):
+    return remove_budget(key, initiator="test", now=host_now(), zone=ZONE)
+
+
+def test_each_tenant_limits_every_tenant_but_the_default_one(state):
+    assert [fits(2, settle=True), fits(1, "bob"), fits(9, tenant="default")] == [True] * 3
+    limit(EACH_TENANT, 5)
+
+    assert [fits(3), fits(2, NO_USER)] == [False, True]
+    assert [fits(6, tenant="globex"), fits(5, tenant="globex")] == [False, True]
+    assert fits(9, tenant="default")
+
+
+def test_a_tenant_returns_to_each_tenant_when_its_own_budget_is_removed(state):
+    limit(EACH_TENANT, 5)
+    limit(ACME, 10)
+    increase(ACME, 10)
+    assert fits(8, settle=True)
+
+    assert removed(ACME)
+    assert not fits(1)
+    increase(EACH_TENANT, 4)
+    assert [fits(2), fits(1)] == [False, True]
+    assert not removed(ACME)
+
+
+def test_the_defaults_of_users_and_tenants_do_not_affect_each_other(state):
+    limit(EACH_TENANT, 5)
+    limit(EACH_USER, 3)
+    assert fits(3)
+    increase(EACH_USER, 10)
+    assert [fits(3), fits(2)] == [False, True]
+
+    assert removed(EACH_TENANT)
+    assert [fits(9), fits(8)] == [False, True]
+
+
+@pytest.mark.parametrize(
+    "name", ["global/month", "tenant:acme", "user@acme:ada", "each-user", "each-tenant", "each-tenant/month"]
+)
+def test_a_removed_budget_stops_limiting_and_keeps_its_amounts(state, name):
+    key = parse_budget_key(name)
+    limit(key, 5)
+    increase(key, 1)
+    assert [fits(4, settle=True), fits(3)] == [True, False]
+
+    assert removed(key)
+    assert [balance.key for balance in list_balances(host_now(), ZONE)] == [GLOBAL_DAY]
+    with pytest.raises(NotFound):
+        get_balance(key, host_now(), ZONE)
+    assert fits(10, settle=True)
+
+    limit(key, 15)
+    assert [fits(2), fits(1)] == [False, True]
+
+
+def test_the_global_daily_budget_cannot_be_removed(state):
+    with pytest.raises(RequestRejected):
+        removed(GLOBAL_DAY)
