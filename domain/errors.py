@@ -36,7 +36,6 @@ from uuid import UUID
 
 MAX_EVIDENCE_CHARS = 200
 NO_CREDITS = "The provider account has no credits left"
-"""Part of a deferred job's message. Keep the wording, because the commands of 0.7.0 search for it."""
 ADD_CREDITS = "buy credits or raise the credit limit in LlamaCloud"
 """The advice for a 402. The limit that an organization sets for itself probably gives the same response."""
 
@@ -234,14 +233,6 @@ class CreditsExhausted(Misconfigured):
 
     reason = "credits_exhausted"
 
-
-# Earlier releases used these names, and they remain public.
-AnswerLost = ProviderResponseLost
-OddAnswer = InvalidResponse
-OrderRefused = RequestRejected
-OrderConflict = RequestConflict
-CallRefused = ProviderRejected
-ListenerFull = EventQueueFull
 
 PERMANENT_FAILURES = {
     "UNSUPPORTED_FILE_TYPE": "The provider does not support this file type. Convert the file, for example to PDF.",

@@ -129,16 +129,9 @@ class Dependencies:
         messages = [Message.for_actor("notify", now, labels, delivery_id=delivery_id) for delivery_id in delivery_ids]
         messages.append(Message.for_actor(actor_name, now, labels, job_id=job.job_id))
         # They are published in this order but awaited together, so a stalled broker costs one timeout in all.
-        await asyncio.gather(*map(self._try_publish, messages))
+        await asyncio.gather(*map(self.publisher.try_publish, messages))
 
     async def enqueue(self, actor_name: ActorName, **ids: UUID) -> None:
         """Like `enqueue_job`, given only ids."""
         labels = await run_in(self.pool, labels_of, ids)
-        await self._try_publish(Message.for_actor(actor_name, self.host_clock(), labels, **ids))
-
-    async def _try_publish(self, message: Message) -> None:
-        # A program's own publisher may have been written for release 0.2.0, where this method was named `nudge`.
-        publish = getattr(self.publisher, "nudge", None) or self.publisher.try_publish
-        await publish(message)
-
-    nudge_job, nudge = enqueue_job, enqueue  # Their names in release 0.1.0.
+        await self.publisher.try_publish(Message.for_actor(actor_name, self.host_clock(), labels, **ids))

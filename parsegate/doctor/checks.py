@@ -168,8 +168,8 @@ def _check_prices(settings: Settings, discrepancies: int, *, is_trial: bool, ask
     """
     rate = settings.prices_at(datetime.now(UTC)).rate
     if ask_gateway:
-        # The gateway check reports a failure. A gateway of an earlier version states no rate.
-        with suppress(parsegate_client.ParsegateError, ParsegateError, KeyError), connect(settings) as client:
+        # The gateway check reports a failure.
+        with suppress(parsegate_client.ParsegateError, ParsegateError), connect(settings) as client:
             discrepancies = max(discrepancies, len(find_discrepancies(client)))
             rate = read_rate(call(client, "POST", "/v1/quote", json={"pages": 1}))
     if discrepancies:

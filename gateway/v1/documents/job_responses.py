@@ -103,7 +103,7 @@ class JobResponse(ResponseModel):
     )
     is_outdated: bool = Field(
         description="True if the job has completed with local pages, and a later version of the local parser changed "
-        "how its kind of file is read. A retry renews them. Absent before release 0.9.0."
+        "how its kind of file is read. A retry renews them."
     )
     saved_credits: Number = Field(
         description="What the request would have cost more if sent straight to LlamaParse, as in the usage report."
@@ -122,7 +122,7 @@ class JobResponse(ResponseModel):
     )
     is_encoded_text: bool = Field(
         description="True if the file is parsed locally because it is e-mail, MHTML, PostScript or mostly Base64, "
-        "which LlamaParse does not read. False until the job is priced. Absent before release 0.12.0."
+        "which LlamaParse does not read. False until the job is priced."
     )
     is_non_document: bool = Field(
         description="True if `documents_only` keeps the file local, because it is a private key, JSON, or plain text "

@@ -43,7 +43,7 @@ class S3Backend:
         if not _BUCKET.fullmatch(bucket):
             raise ValueError("Invalid bucket name. Use the form s3://bucket/prefix.")
         self._bucket, self._prefix = bucket, f"{prefix}/" if prefix else ""
-        # Release 0.1 used s3fs, so its options in fsspec's configuration (FSSPEC_S3_*) still apply.
+        # The options of s3fs in fsspec's configuration (FSSPEC_S3_*) apply too.
         self._options = {**fsspec.config.conf.get("s3a", {}), **fsspec.config.conf.get("s3", {})}
         self._first_seen: dict[str, datetime] = {}
         try:

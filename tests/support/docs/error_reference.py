@@ -154,16 +154,11 @@ def errors_page() -> str:
 
 
 def _classes_section() -> str:
-    classes = {name: kind for name, kind in vars(errors).items() if isinstance(kind, type)}
-    aliases = ", ".join(f"`{name}` is `{kind.__name__}`" for name, kind in classes.items() if name != kind.__name__)
     tree = "".join(
         f"{'    ' * (kind.__mro__.index(ParsegateError) - 1)}{kind.__name__}: {kind.reason}\n"
         for kind in _subclasses(ParsegateError)
     )
-    return (
-        f"\n## Error classes\n\nIn `domain.errors`, these derive from `ParsegateError`:\n\n```text\n{tree}```\n\n"
-        f"The names from earlier releases still work: {aliases}.\n"
-    )
+    return f"\n## Error classes\n\nIn `domain.errors`, these derive from `ParsegateError`:\n\n```text\n{tree}```\n"
 
 
 def _all_reasons() -> dict[str, Reason]:
