@@ -18,7 +18,6 @@ from pika.exceptions import AMQPError
 from domain.config.servers import CONNECT_TIMEOUT_S, classify_broker_error
 from domain.errors import StoreUnavailable
 from domain.wire.messages import Message, declarations
-from gateway.publishing.amqp_frames import FrameConnection, publish_frames
 from models.admin.amqp_url import read_amqp_url
 
 CLOSE_TIMEOUT_S: Final = 5.0
@@ -56,7 +55,6 @@ class AmqpSession:
         self._connection: Any = None
         self._channel: Any = None
         self._last_tag = 0
-        self._unsent: list[Message] = []
         self._outstanding: dict[int, tuple[str, Callable[[PublishResult], None]]] = {}
         self._returned: set[str] = set()
 
@@ -88,38 +86,22 @@ class AmqpSession:
         await asyncio.wait({self._disconnected}, timeout=CLOSE_TIMEOUT_S)
 
     def publish(self, message: Message, settle: Callable[[PublishResult], None]) -> None:
-        """Publish a persistent message in the next loop iteration. `settle` is called once with the outcome.
+        """Publish a persistent message. `settle` is called once with the outcome.
 
         Raises:
             StoreUnavailable: the connection is closed, and nothing was sent.
         """
         if not self._channel.is_open:
             raise self.closed.result() if self.closed.done() else StoreUnavailable("the RabbitMQ connection is closing")
-        if not self._unsent:
-            self._loop.call_soon(self._flush)
-        self._unsent.append(message)
+        properties = pika.BasicProperties(
+            content_type="application/json",
+            delivery_mode=pika.DeliveryMode.Persistent,
+            message_id=message.message_id,
+            headers=dict(message.headers),
+        )
+        self._channel.basic_publish("", message.queue_name, message.encode(), properties, mandatory=True)
         self._last_tag += 1
         self._outstanding[self._last_tag] = message.message_id, settle
-
-    def _flush(self) -> None:
-        """Encode all unsent messages and write them together."""
-        messages, self._unsent = self._unsent, []
-        if not self._channel.is_open:
-            return  # closing reports them as lost
-        number, frame_max = self._channel.channel_number, self._connection.params.frame_max
-        try:
-            self._connection.write_frames(
-                b"".join(
-                    publish_frames(
-                        number, message.queue_name, message.encode(), message.message_id, message.headers, frame_max
-                    )
-                    for message in messages
-                )
-            )
-        except Exception:
-            # The delivery tags no longer match the broker's, so a later confirm would settle the wrong message.
-            self._end(StoreUnavailable("a message could not be encoded"))
-            raise
 
     async def declare(self, seen: int) -> None:
         """Declare every queue, exchange and binding, unless another task has done so since `declared` was `seen`.
@@ -149,7 +131,9 @@ class AmqpSession:
     async def _connect(self, parameters: pika.URLParameters) -> Any:
         reply: asyncio.Future[Any] = self._loop.create_future()
         # pika before 1.5 briefly clears `ssl_options` on the parameters that it is given.
-        FrameConnection.create_connection([copy(parameters)], on_done=partial(resolve, reply), custom_ioloop=self._loop)
+        AsyncioConnection.create_connection(
+            [copy(parameters)], on_done=partial(resolve, reply), custom_ioloop=self._loop
+        )
         try:
             await asyncio.wait({reply})
         finally:

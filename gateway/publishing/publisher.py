@@ -210,7 +210,7 @@ class AmqpPublisher:
         try:
             session = self._usable_session()
             session.publish(message, settle)
-        except StoreUnavailable:
+        except Exception:
             self._capacity.release()
             raise
         seen = session.declared

@@ -501,17 +501,14 @@ def test_embedded_send_fails_without_database() -> None:
     assert kept.enqueued == []
 
 
-def test_an_unencodable_message_fails_its_whole_batch_and_the_publisher_recovers(fresh_amqp_url):
-    """Otherwise the delivery tags would shift, and a later confirm would be taken for an unsent message."""
+def test_an_unencodable_message_fails_alone(fresh_amqp_url):
+    """If it took a delivery tag, a later confirm would be taken for another message."""
     last = event()
 
     async def test():
-        asyncio.get_running_loop().set_exception_handler(lambda loop, context: None)
         async with started(fresh_amqp_url, confirm_timeout_s=5.0) as publisher:
-            session, broken = publisher._session, replace(event(), labels={"tenant": "\ud800"})
-            failures = await asyncio.gather(refused(publisher.send(event())), refused(publisher.send(broken)))
-            assert all(PublishResult.LOST.value in message for message, _ in failures)
-            await until(lambda: publisher.ready and publisher._session is not session)
+            with pytest.raises(UnicodeEncodeError):
+                await publisher.send(replace(event(), labels={"tenant": "\ud800"}))
             await publisher.send(last)
 
     run(test)
