@@ -8,6 +8,7 @@ import os
 import random
 import ssl
 import time
+import urllib.request
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from email.utils import mktime_tz, parsedate_tz
@@ -17,7 +18,6 @@ from typing import Any, Final, TypeVar
 import httpx
 
 from parsegate_client import errors
-from parsegate_client._proxies import Proxies, proxy_arguments, read_proxies
 from parsegate_client._steps import Operation, Receive, Send, Sleep, T, blocking
 from parsegate_client._uploads import UploadStream, can_resend
 from parsegate_client.certificates import VERIFY_FAILED, with_certificate_advice
@@ -36,8 +36,9 @@ MAX_RETRY_AFTER_S: Final = 120.0
 """If the server asks for a longer pause, the error goes to the caller."""
 
 _Http = TypeVar("_Http", httpx.Client, httpx.AsyncClient)
+_HTTPX_CLASSES: Final = (httpx.Client, httpx.AsyncClient)
 
-_PROXY_VARIABLES: Final = ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY")
+_PROXY_VARIABLES: Final = ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY")
 _ROUTES_WITH_KEYS: Final = frozenset({"v1/documents", "v1/batches"})
 _TEMPORARY: Final = frozenset({408, 502, 503, 504})
 _REQUEST_TIMEOUT: Final = "request_timeout"
@@ -71,13 +72,13 @@ class Connection:
         """
         # gevent replaces the class in a forked worker, and a context of the original class fails there.
         by_class: dict[type, ssl.SSLContext] = {}
-        # A proxy set in the environment cannot reach this host's loopback address.
-        proxies = {} if _is_loopback(self._url.host) else read_proxies()
+        # httpx would look for each new pool. On macOS, that is unsafe in a forked child.
+        proxy = _find_proxy(self._url)
 
         def open_http() -> _Http:
             if ssl.SSLContext not in by_class:
                 by_class[ssl.SSLContext] = self._ssl_context(verify)
-            return self._open_http(kind, by_class[ssl.SSLContext], proxies)
+            return self._open_http(kind, by_class[ssl.SSLContext], proxy)
 
         return open_http
 
@@ -89,12 +90,15 @@ class Connection:
         # Loading CA certificates takes longer than most requests, so HTTP gets a context that trusts nothing.
         return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
-    def _open_http(self, kind: type[_Http], context: ssl.SSLContext, proxies: Proxies) -> _Http:
+    def _open_http(self, kind: type[_Http], context: ssl.SSLContext, proxy: str | None) -> _Http:
         limits = httpx.Limits(
             max_connections=MAX_CONNECTIONS, max_keepalive_connections=MAX_CONNECTIONS, keepalive_expiry=KEEP_ALIVE_S
         )
         try:
-            return kind(verify=context, limits=limits, **proxy_arguments(kind, proxies, context, limits))
+            if kind not in _HTTPX_CLASSES:
+                # A program's tests have replaced httpx's class. `proxy` would lead past their mock transport.
+                return kind(verify=context, limits=limits, trust_env=proxy is not None)
+            return kind(verify=context, limits=limits, proxy=proxy, trust_env=False)
         except (httpx.InvalidURL, ValueError, ImportError):
             # The cause is left out, because it may quote a proxy's password.
             raise errors.ConfigurationError(_describe_proxy_problem()) from None
@@ -252,11 +256,24 @@ def _load_certificates() -> ssl.SSLContext:
         raise errors.ConfigurationError(f"SSL_CERT_FILE must be a readable file of PEM certificates: {error}") from None
 
 
+def _find_proxy(url: httpx.URL) -> str | None:
+    """Return the proxy that the environment or the system names for a server, or None to connect directly."""
+    if _is_loopback(url.host):
+        return None  # A proxy would reach its own loopback address.
+    proxies = urllib.request.getproxies()
+    proxy = proxies.get(url.scheme) or proxies.get("all")
+    names = (url.host, url.netloc.decode())
+    # urllib ignores two entries of NO_PROXY that httpx obeys: a URL, and `*` beside others.
+    entries = {entry.strip().rstrip("/").removeprefix(f"{url.scheme}://") for entry in proxies.get("no", "").split(",")}
+    if not proxy or entries & {"*", *names} or any(map(urllib.request.proxy_bypass, names)):
+        return None
+    return proxy if "://" in proxy else f"http://{proxy}"
+
+
 def _describe_proxy_problem() -> str:
     names = sorted(name for name, value in os.environ.items() if value and name.upper() in _PROXY_VARIABLES)
     return (
         f"Cannot use the proxy settings in {' or '.join(names) or 'the system'}. "
-        "NO_PROXY may have single IPv6 addresses, without brackets, but no IPv6 network. "
         "A proxy must be an HTTP URL, such as http://proxy:3128."
     )
 

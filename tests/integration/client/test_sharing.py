@@ -242,7 +242,7 @@ def test_the_next_call_closes_expired_connections(client, server, monkeypatch):
 def test_a_forked_child_uses_its_parents_proxies_without_looking_them_up(server, monkeypatch, kind, has_proxy):
     look_up = Mock(return_value={"http": server.url} if has_proxy else {"no": "internal"})
     monkeypatch.setattr("urllib.request.getproxies", look_up)
-    monkeypatch.setattr("httpx._utils.getproxies", look_up)
+    monkeypatch.setattr("urllib.request.proxy_bypass", lambda _: False)
     monkeypatch.setattr(_connection, "_is_loopback", lambda _: False)
     client = kind(server.url, TOKEN)
     look_up.reset_mock()
