@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import gzip
 from collections.abc import Mapping
 from functools import lru_cache
-from importlib.resources import files
 from typing import Final
 
-import spellchecker
+from spellchecker import SpellChecker
 
 _COMMON_WORDS: Final = {
     "en": ("the", "of", "and", "is", "that", "with", "for", "any"),
@@ -32,11 +30,9 @@ def guess_language(word_counts: Mapping[str, int]) -> str:
 
 def is_word(word: str, language: str) -> bool:
     """Whether the language's list has the word. False if `language` is empty."""
-    return bool(language) and word.lower().encode("utf-8", "replace") in _words(language)
+    return bool(language) and word in _words(language)
 
 
 @lru_cache(maxsize=2)  # English, and the document's own language
-def _words(language: str) -> frozenset[bytes]:
-    """Read the keys of pyspellchecker's list, a JSON object. Its own loader takes four times as long."""
-    listed = gzip.decompress(files(spellchecker).joinpath(f"resources/{language}.json.gz").read_bytes())
-    return frozenset(listed.split(b'"')[1::2])
+def _words(language: str) -> SpellChecker:
+    return SpellChecker(language)
