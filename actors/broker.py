@@ -276,7 +276,7 @@ class ValidatingConsumer(_RabbitmqConsumer):
             raise
         # The first poll subscribes. It does not wait for a message, so that an idle worker is ready at once.
         first_poll = islice(self.channel.consume(self.queue_name, inactivity_timeout=0), 1)
-        self.iterator: Iterator[Any] = chain(first_poll, self.iterator)
+        self.iterator: Any = chain(first_poll, self.iterator)
 
     def __iter__(self) -> Iterator[dramatiq.MessageProxy | None]:  # type: ignore[override]
         status: ConsumerStatus = self.broker.consumer_status

@@ -49,8 +49,8 @@ class Pipeline:
 
     def receive(self) -> Event | None:
         """Take the next event from the queue, if there is one."""
-        method, _, body = self._channel.basic_get(QUEUE, auto_ack=True)
-        if method is None:
+        _, _, body = self._channel.basic_get(QUEUE, auto_ack=True)
+        if body is None:
             return None
         self._events.append(json.loads(body))
         return self._events[-1]

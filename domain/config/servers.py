@@ -56,7 +56,8 @@ def build_amqp_url(url: str, *, name: str, blocked_timeout_s: int | None = None)
         options["blocked_connection_timeout"] = blocked_timeout_s
     try:
         parts = urlsplit(url)
-        if parts.scheme not in {"amqp", "amqps"} or not parts.hostname:
+        lacks_password = parts.username is not None and parts.password is None
+        if parts.scheme not in {"amqp", "amqps"} or not parts.hostname or lacks_password:
             raise ValueError
     except ValueError:
         raise malformed_amqp_url() from None

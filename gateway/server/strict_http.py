@@ -66,7 +66,7 @@ class StrictProtocol(HttpToolsProtocol):
     _valid_host: bytes | None = None
     """The last `Host` that was accepted. Requests on one connection repeat it."""
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         if self._stopped_reading:
             return
         self._unparsed_bytes += len(data)
@@ -75,7 +75,7 @@ class StrictProtocol(HttpToolsProtocol):
         try:
             self.parser.feed_data(data)
         except httptools.HttpParserUpgrade as offer:
-            self._ignore_upgrade(after_head=data[offer.args[0] :])
+            self._ignore_upgrade(after_head=bytes(data[offer.args[0] :]))
         except httptools.HttpParserError:
             if not self._stopped_reading:
                 self.reject(self._error_status)

@@ -137,7 +137,7 @@ def _acquire_lock(connection: Any) -> Any:
             raise StoreUnavailable(
                 f"Another process has been reading the dead letters for {LOCK_TIMEOUT_S:.0f} s. Try again shortly."
             )
-        connection.sleep(0.1)
+        time.sleep(0.1)  # In pika 1.5, `connection.sleep` would raise the refusal again.
 
 
 def _requeue_and_unlock(channel: Any) -> None:

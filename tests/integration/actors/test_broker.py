@@ -403,7 +403,7 @@ def open_connections() -> int:
     """Count this process's open RabbitMQ connections."""
     made = [each for each in gc.get_objects() if isinstance(each, pika.BlockingConnection)]
     # None if the connection was never established
-    return sum(each.is_open for each in made if each._impl is not None)
+    return sum(each.is_open for each in made if getattr(each, "_impl", None) is not None)
 
 
 def consumers(url: str, queue: str) -> int:

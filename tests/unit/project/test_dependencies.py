@@ -64,5 +64,5 @@ def test_private_apis_are_limited_to_the_tested_minor_release():
 
 
 def test_releases_known_not_to_work_are_excluded():
-    broken = {"peewee": "4.4", "dramatiq": "2.0", "pika": "1.5", "pillow-heif": "1.8.1"}
+    broken = {"peewee": "4.4", "dramatiq": "2.0", "pillow-heif": "1.8.1"}
     assert [name for name, release in broken.items() if release in REQUIRED[name].specifier] == []
