@@ -1,4 +1,4 @@
-"""Display data for today's budgets, spending by hour and tenant, and open discrepancies."""
+"""Display data for today's budgets, and spending by hour and tenant."""
 
 from __future__ import annotations
 
@@ -25,7 +25,6 @@ from domain.money.budgets import (
 )
 from domain.money.forecast import Forecast
 from domain.money.prices import CreditRate
-from domain.money.settlement import DriftKind
 from domain.reach import Reach
 from domain.settings import SIMULATOR_KEY, Settings
 from gateway.v1.money.budget import MAX_LISTED_USERS, inherited_by_default, visible_balances
@@ -38,21 +37,10 @@ from models.money.forecasts import forecast_budgets
 from models.money.price_history import budget_rate_history, past_prices
 from models.money.settled_sums import spent_by_hour
 from models.money.usage import Breakdown, Calendar, UsageFilter, UsageRow, spending_breakdown
-from models.tables import Drift, Job
+from models.tables import Job
 
 BUDGETS_PATH: Final = "/dashboard/budgets"
-DRIFTS_PATH: Final = "/dashboard/drifts"
-MAX_DRIFTS: Final = 100
 MAX_TENANTS: Final = 20
-DRIFT_LABELS: Final[Mapping[DriftKind, str]] = {
-    DriftKind.OVER_RESERVATION: "Billed more than reserved",
-    DriftKind.OVER_PRICE: "Billed more than expected",
-    DriftKind.UNDER_PRICE: "Billed less than expected",
-    DriftKind.WRONG_TIER: "Billed at another tier's price",
-    DriftKind.UNEXPLAINED_ZERO: "Billed zero for no known reason",
-    DriftKind.NEVER_REPORTED: "Cost never reported",
-    DriftKind.SURPLUS: "More provider jobs than submitted",
-}
 
 
 @dataclass(frozen=True)
@@ -151,25 +139,6 @@ class TenantView:
     name: str
     amount: Amount
     percent: int
-
-
-@dataclass(frozen=True)
-class DriftView:
-    """A billing discrepancy formatted for display."""
-
-    drift_id: int
-    kind: str
-    job_id: UUID
-    filename: str | None
-    tenant: str
-    priced: Amount
-    billed: Amount | None
-    settled: Amount | None
-    is_assumed: bool
-    at: str
-    next_check: str | None
-    explained: str | None
-    explanation: str | None
 
 
 @dataclass(frozen=True)
@@ -484,33 +453,3 @@ def tenant_views(tenants: Sequence[UsageRow]) -> tuple[list[TenantView], tuple[i
         return shown, None
     usd = sum((tenant.usd for tenant in rest), Decimal(0))
     return shown, (len(rest), Amount.of(usd, sum(tenant.billed for tenant in rest)))
-
-
-def open_drift_views(viewer: Viewer, formatter: Formatter) -> list[DriftView]:
-    """Return the newest unexplained discrepancies that a viewer can see, at most `MAX_DRIFTS`."""
-    found = drifts.list_drifts(MAX_DRIFTS, reach=viewer.reach)
-    return [drift_view(drift, formatter) for drift in found]
-
-
-def drift_view(drift: Drift, formatter: Formatter) -> DriftView:
-    attempt = drift.attempt
-    formatter = formatter.priced_at(drift.at)
-    explained = drift.explained_at
-    document = attempt.job.document
-    return DriftView(
-        drift_id=drift.drift_id,
-        kind=DRIFT_LABELS[DriftKind(drift.kind)],
-        job_id=attempt.job_id,
-        filename=None if document.deleted_at else attempt.job.replaced_filename or document.filename,
-        tenant=attempt.job.tenant,
-        priced=formatter.amount(drift.priced),
-        billed=None if drift.billed is None else formatter.amount(drift.billed),
-        settled=None if attempt.billed is None else formatter.amount(attempt.billed),
-        is_assumed=attempt.assumed,
-        at=formatter.time(drift.at),
-        next_check=None if drift.due_at is None else formatter.time(drift.due_at),
-        explained=None
-        if explained is None
-        else f"{formatter.time(explained)} by {drift.explained_by or 'the provider'}",
-        explanation=drift.explanation,
-    )

@@ -13,6 +13,8 @@ from domain.errors import StoreUnavailable
 from gateway.dashboard.admin.budgets import EditBudgetPage, NewBudgetPage
 from gateway.dashboard.admin.deliveries import DELIVERIES_PATH, DeliveriesPage
 from gateway.dashboard.admin.tokens import TOKENS_PATH, NewTokenPage, TokenPage, TokensPage
+from gateway.dashboard.drift_pages import DriftPage, DriftsPage
+from gateway.dashboard.drift_view import DRIFTS_PATH
 from gateway.dashboard.frame import redirect, single_param
 from gateway.dashboard.home.dead_letter_count import DeadLetterCount
 from gateway.dashboard.home.hourly_savings import HourlySavings
@@ -22,11 +24,8 @@ from gateway.dashboard.job.routes import job_routes
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.bulk import BulkAction
 from gateway.dashboard.joblist.page import JobsPage, UploadPage, search_limit
-from gateway.dashboard.money import (
-    BUDGETS_PATH,
-    DRIFTS_PATH,
-)
-from gateway.dashboard.money_pages import BudgetsPage, DriftPage, DriftsPage
+from gateway.dashboard.money import BUDGETS_PATH
+from gateway.dashboard.money_pages import BudgetsPage
 from gateway.dashboard.overview import OverviewPage
 from gateway.dashboard.service_pages import DeadLettersPage, ServicePage, WebhooksPage
 from gateway.dashboard.session import (

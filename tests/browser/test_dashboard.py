@@ -16,8 +16,8 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from domain.money.settlement import DriftKind
+from gateway.dashboard.drift_view import DRIFT_LABELS
 from gateway.dashboard.frame import NOTICES
-from gateway.dashboard.money import DRIFT_LABELS
 from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.jobs.listing import JobFilter, list_jobs
 from models.money import drifts

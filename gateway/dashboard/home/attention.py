@@ -12,9 +12,10 @@ from domain.money.budgets import Period
 from domain.ratelimit.breaker import BreakerState
 from domain.settings import Mode
 from gateway.dashboard.admin.tokens import TOKENS_PATH
+from gateway.dashboard.drift_view import DRIFTS_PATH
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.search import UNRESOLVED
-from gateway.dashboard.money import BUDGETS_PATH, DRIFTS_PATH, Formatter, MoneyOverview, Viewer
+from gateway.dashboard.money import BUDGETS_PATH, Formatter, MoneyOverview, Viewer
 from gateway.dashboard.words.labels import counted, words
 from gateway.http.urls import url
 from gateway.v1.admin.operations import ModeResponse

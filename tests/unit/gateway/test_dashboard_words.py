@@ -14,7 +14,7 @@ from domain.ratelimit.policy import CallOutcome, EndpointGroup
 from domain.settings import Mode
 from domain.wire.events import EventType
 from domain.wire.messages import ACTORS
-from gateway.dashboard.money import DRIFT_LABELS
+from gateway.dashboard.drift_view import DRIFT_LABELS
 from gateway.dashboard.service_limits import describe_limit
 from gateway.dashboard.words.labels import LABELS, words
 from gateway.dashboard.words.reasons import REASONS, describe_reason

@@ -17,16 +17,15 @@ from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, hour_starts, window_at
 from domain.money.settlement import DriftKind
 from domain.settings import Settings
-from gateway.dashboard.money import DRIFT_LABELS as KIND_LABELS
+from gateway.dashboard.drift_view import DRIFT_LABELS as KIND_LABELS
+from gateway.dashboard.drift_view import MAX_DRIFTS, open_drift_views
 from gateway.dashboard.money import (
-    MAX_DRIFTS,
     MAX_TENANTS,
     BudgetView,
     Formatter,
     MoneyOverview,
     Viewer,
     load_overview,
-    open_drift_views,
 )
 from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction

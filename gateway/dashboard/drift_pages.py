@@ -1,0 +1,92 @@
+"""The list of billing discrepancies, and one discrepancy."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from decimal import Decimal
+from typing import Any
+
+import falcon.asgi
+
+from domain.errors import RequestRejected
+from domain.money.amounts import Unit, parse_amount
+from gateway.dashboard.drift_view import DRIFTS_PATH, drift_view, open_drift_views
+from gateway.dashboard.form_errors import FieldChecks, only_field
+from gateway.dashboard.frame import Page, PageLoader, redirect
+from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.session import current_session, read_form
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.bodies import validate_object
+from gateway.http.threads import run_in
+from gateway.resource import requires
+from gateway.v1.money.drifts import MAX_EXPLANATION_LENGTH, DriftService, Explanation
+from models.admin.tokens import TokenScope
+from models.money import drifts
+
+
+class DriftsPage(Page):
+    """``GET /dashboard/drifts``."""
+
+    @requires(TokenScope.READ)
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        await self._render_page(req, resp, "drifts.html", _load_drifts)
+
+
+def _load_drifts(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+    return {"drifts": open_drift_views(viewer, formatter), "whose": viewer.description}
+
+
+class DriftPage(Page):
+    """``/dashboard/drifts/{drift_id}``."""
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        super().__init__(dependencies)
+        self._drifts = DriftService(dependencies)
+
+    @requires(TokenScope.READ)
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
+        """Show a discrepancy, with the explanation form for an admin."""
+        await self._render_page(req, resp, "drift.html", _drift_loader(drift_id, {}))
+
+    @requires(TokenScope.ADMIN)
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
+        """Explain a discrepancy, like ``POST /v1/drifts/{drift_id}/explain``."""
+        fields = await read_form(req, current_session(req))
+        try:
+            explanation = _parse_explanation(fields)
+            with only_field("billed_credits"):  # Only an assumed cost can be corrected.
+                await run_in(self._pool, self._drifts.explain, drift_id, explanation, bearer_of(req))
+        except RequestRejected as error:
+            await self._render_page(req, resp, "drift.html", _drift_loader(drift_id, fields), form_error=error)
+            return
+        redirect(resp, f"{DRIFTS_PATH}?done=explained")
+
+
+def _drift_loader(drift_id: int, fields: Mapping[str, str]) -> PageLoader:
+    def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+        row = drifts.get_drift(drift_id, reach=viewer.reach)
+        context = {"drift": drift_view(row, formatter), "may_explain": viewer.is_admin}
+        return {**context, "fields": fields, "most_words": MAX_EXPLANATION_LENGTH}
+
+    return load
+
+
+def _parse_explanation(fields: Mapping[str, str]) -> Explanation:
+    body: dict[str, object] = {"explanation": fields.get("explanation", "")}
+    checks = FieldChecks()
+    with checks.field("explanation"):
+        explanation = validate_object(Explanation, body)
+    with checks.field("billed_credits"):
+        body["billed_credits"] = _parse_credits(fields.get("billed_credits", ""))
+        if checks.passed("explanation"):
+            explanation = validate_object(Explanation, body)
+    checks.finish()
+    return explanation
+
+
+def _parse_credits(text: str) -> Decimal | None:
+    try:
+        return parse_amount(text, Unit.CREDITS).value if text.strip() else None
+    except ValueError as error:
+        raise RequestRejected(f"The actual cost (billed_credits) {error}.") from None
