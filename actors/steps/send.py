@@ -183,15 +183,14 @@ def _is_uploaded(attempt: Attempt, provider: Provider) -> bool:
 def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id: UUID) -> Snapshot:
     document = snapshot.job.document
     filename = context.upload_name_of(document)
-    # Outlast the upload, so that the scheduler does not start a second one.
-    started = apply(
-        context,
-        snapshot,
-        events.UploadStarted(attempt_id=attempt_id, base_url=provider.base_url, due_at=context.after(UPLOAD_LEASE_S)),
-    )
-    if not started:
-        return started.snapshot
+    # Opened first: once the job has ended, a correction may replace the file whose hash the event records.
     with open_document(context.store, snapshot.job) as content:
+        # Outlast the upload, so that the scheduler does not start a second one.
+        due_at = context.after(UPLOAD_LEASE_S)
+        start = events.UploadStarted(attempt_id=attempt_id, base_url=provider.base_url, due_at=due_at)
+        started = apply(context, snapshot, start)
+        if not started:
+            return started.snapshot
         file = provider.upload(content, filename, attempt_id)
     event = events.Uploaded(
         attempt_id=attempt_id,
