@@ -50,6 +50,7 @@ from gateway.v1.documents.local_only import LocalOnly, LocalOnlySearch
 from gateway.v1.documents.progress import JobEvents
 from gateway.v1.documents.redo import Redo
 from gateway.v1.documents.resource import DocumentJob, Documents
+from gateway.v1.documents.sent import SentFiles
 from gateway.v1.documents.storage import StorageResource
 from gateway.v1.money.budget import BudgetResource
 from gateway.v1.money.drifts import DriftExplanation, Drifts
@@ -175,6 +176,7 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/v1/documents/{job_id:uuid}/cancel": JobCancel(dependencies),
         "/v1/documents/{job_id:uuid}/cancel-unsent": JobCancelUnsent(dependencies),
         "/v1/documents/{job_id:uuid}/retry": JobRetry(dependencies),
+        "/v1/sent": SentFiles(dependencies),
         "/v1/batches": Batches(dependencies),
         "/v1/batches/{batch_id:uuid}": BatchItem(dependencies),
         "/v1/batches/{batch_id:uuid}/cancel": BatchCancel(dependencies),

@@ -25,6 +25,7 @@ from llamaparse.provider import JobStatus, ProviderJob, Tags
 from models.db.database import transaction
 from models.jobs import attempts, records
 from models.jobs.duplicates import job_fingerprint, work_keys_of
+from models.jobs.sent_files import record_orphan_upload
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
 from models.lifecycle import Outcome
 from models.recovery.orphans import Orphan, record_orphan
@@ -182,6 +183,9 @@ def _record(context: Context, provider_job: ProviderJob) -> None:
     with transaction():
         if not record_orphan(provider_job.id, orphan, now):
             return
+        if tags.job_id is not None and (job := records.find_job(tags.job_id)) is not None:
+            sha256 = job.document.raw_sha256 if has_fingerprint(tags, job) else None
+            record_orphan_upload(job.job_id, sha256, provider_job.created_at or now)
         if tags.document_id is not None:
             reopen_erasure(tags.document_id, now)  # If the document was deleted meanwhile, this must be erased too.
     context.flags.invalidate()

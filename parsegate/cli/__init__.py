@@ -58,6 +58,7 @@ COMMAND_GROUPS: Final = {
         "token": LazyCommand("commands.operate", "token", "Create, list and revoke API tokens."),
         "mode": LazyCommand("commands.client", "mode", "Show or set the mode: real, local or hybrid."),
         "limits": LazyCommand("commands.limits", "limits", "Show or set the rate limits for provider calls."),
+        "sent": LazyCommand("commands.sent", "sent", "List the files that were uploaded to LlamaParse."),
         "storage": LazyCommand("commands.storage", "storage", "Show each tenant's storage and quota."),
     },
     "Find and fix problems": {

@@ -25,7 +25,7 @@ DEFAULT_WIDTH: Final = 160
 SHORT_ID_CHARS: Final = 8
 
 
-def print_job_list(jobs: Sequence[Job]) -> None:
+def print_job_list(jobs: Sequence[Job], *, with_tenant: bool = False) -> None:
     """Print jobs with their ids, and below them why each failed or waits. A narrow table abbreviates the ids."""
     console = _console()
     rows = [
@@ -36,12 +36,13 @@ def print_job_list(jobs: Sequence[Job]) -> None:
             "provenance": describe_provenance(job),
             "credits": f"{job['credits']:.15g}",
             "submitted": format_time(job["created_at"]),
+            "tenant": short_name(job["tenant"]) if with_tenant else "-",
             "user": short_name(job.get("user_name") or "-"),
             "file": job["filename"],
         }
         for job in jobs
     ]
-    unused = [heading for heading in ("reason", "user") if all(row[heading] == "-" for row in rows)]
+    unused = [heading for heading in ("reason", "tenant", "user") if all(row[heading] == "-" for row in rows)]
     headings = [heading for heading in rows[0] if heading not in unused]
     if not _fits(_rows_table(rows, headings, {"file"}), console):
         short_ids = [job["job_id"][:SHORT_ID_CHARS] for job in jobs]

@@ -10,7 +10,7 @@ import sqlite3
 import tempfile
 import traceback
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -102,7 +102,9 @@ class History:
             exchange=not self.profile.embedded,
             say=self.say,
         )
-        self.provider = Provider(self.fibers, self.random, self.profile, self._made, self._event, calm=self.faults.calm)
+        self.provider = Provider(
+            self.fibers, self.random, self.profile, self._made, self._event, self._uploaded, calm=self.faults.calm
+        )
         self.invariants = Invariants(self.provider, self.people, self.profile)
         self.around = SharedEnvironment(
             self.settings, self.fibers, self.faults, self.network, self.provider, folder, seed
@@ -128,9 +130,15 @@ class History:
 
     def _made(self, made: ProviderJob) -> None:
         self.say(f"the provider makes {made.job_id} ({made.outcome}) for {made.parsegate_job}")
+        self._check_at_once(lambda: self.invariants.after_made(made, self.fibers.now))
+
+    def _uploaded(self, file_id: str) -> None:
+        self._check_at_once(lambda: self.invariants.after_upload(file_id))
+
+    def _check_at_once(self, check: Callable[[], None]) -> None:
         try:
             with self.fibers.outside():
-                self.invariants.after_made(made, self.fibers.now)
+                check()
         except InvariantViolation as broken:
             # Raising inside a fiber would let production code catch the error.
             self.fibers.failure = broken

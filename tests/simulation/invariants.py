@@ -29,6 +29,7 @@ from tests.simulation.people import People
 from tests.simulation.profile import Profile
 from tests.simulation.provider import Provider, ProviderJob
 from tests.simulation.reuse_rules import ReuseRules
+from tests.simulation.sent_rules import misreported_deletions, unlisted_uploads
 
 MAX_DROPPED: Final = 6
 """A job may fail after the provider drops this many create calls (docs/contributors/failure-modes.md)."""
@@ -78,6 +79,11 @@ class Invariants:
                 days[attempt.submitted_at.date()] += job.credits
             if max(days.values(), default=0) > self.profile.daily_credits:
                 raise InvariantViolation(f"{max(days.values())} credits on a day of {self.profile.daily_credits}")
+
+    def after_upload(self, file_id: str) -> None:
+        """Check that a file is listed as sent by the time that it arrives, because the process may die at once."""
+        for broken in unlisted_uploads(self.provider, [file_id]):
+            raise InvariantViolation(broken)
 
     def _check_reserved_on_its_day(self, made: ProviderJob) -> None:
         attempt_id = UUID(made.user_metadata["parsegate_attempt"])
@@ -157,6 +163,8 @@ class Invariants:
             for job in jobs[document_id]:
                 yield from self._end_of(job, store, events)
         yield from self._uploads_of_local_only_documents()
+        yield from unlisted_uploads(self.provider, self.provider.hashes)
+        yield from misreported_deletions(self.provider, self.people)
         rules = ReuseRules(self.provider, self.people, self.profile)
         if self.profile.reuses:
             yield from rules.pages_billed_twice()

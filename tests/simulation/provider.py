@@ -11,6 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from email.utils import format_datetime
+from hashlib import sha256
 from random import Random
 from typing import Any, Final
 from urllib.parse import parse_qs
@@ -81,8 +82,8 @@ class ProviderJob:
 class Provider(httpx.BaseTransport):
     """The provider's HTTP API.
 
-    `on_made` is called with each new job, so that violations are caught at once. `on_event` is called with a job and
-    the arrival time of its webhook.
+    `on_made` is called with each new job and `on_upload` with each new file's id, so that violations are caught at
+    once. `on_event` is called with a job and the arrival time of its webhook.
     """
 
     fibers: Fibers
@@ -90,8 +91,11 @@ class Provider(httpx.BaseTransport):
     profile: Profile
     on_made: Callable[[ProviderJob], None]
     on_event: Callable[[ProviderJob, datetime], None]
+    on_upload: Callable[[str], None]
     files: dict[str, str] = field(default_factory=dict)
     """The text of each file, by id."""
+    hashes: dict[str, str] = field(default_factory=dict)
+    """The SHA-256 of each file that arrived, also of those that were deleted since."""
     external: dict[str, str] = field(default_factory=dict)
     """The uploader's external id for each file."""
     jobs: dict[str, ProviderJob] = field(default_factory=dict)
@@ -272,6 +276,8 @@ class Provider(httpx.BaseTransport):
         file_id = f"file-{len(self.external) + 1}"
         self.files[file_id] = text
         self.external[file_id] = body.partition(b'name="external_file_id"\r\n\r\n')[2].partition(b"\r\n")[0].decode()
+        self.hashes[file_id] = sha256(text.encode()).hexdigest()
+        self.on_upload(file_id)
         return self._answer(200, {"id": file_id, "name": "a", "project_id": PROJECT, "purpose": "parse"})
 
     def _list_files(self, query: dict[str, list[str]]) -> httpx.Response:

@@ -17,6 +17,7 @@ from gateway.resource import requires
 from gateway.v1.documents.erasure import Eraser
 from models.admin.tokens import TokenScope
 from models.jobs.records import states_of_document
+from models.jobs.sent_files import was_document_sent
 
 
 class DeleteDocumentPage(Page):
@@ -29,7 +30,12 @@ class DeleteDocumentPage(Page):
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             job = changeable_job(job_id, viewer.bearer)
             states = states_of_document(job.document_id)
-            return {"job": job, "jobs": len(states), "unfinished": sum(state not in FINAL for state in states)}
+            return {
+                "job": job,
+                "jobs": len(states),
+                "unfinished": sum(state not in FINAL for state in states),
+                "was_sent": was_document_sent(job.document_id),
+            }
 
         await self._render_page(req, resp, "job_delete.html", load)
 

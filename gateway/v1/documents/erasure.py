@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Self
+from typing import Final, Self
 from uuid import UUID
 
 import falcon.asgi
@@ -21,8 +21,11 @@ from gateway.openapi.description import json_response
 from gateway.resource import Resource, Service, operation, requires
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, TokenScope
-from models.storage.erasures import get_erasure, list_removals, open_erasure, remove_stored
+from models.storage.erasures import get_erasure, list_removals, open_erasure, remaining_at_provider, remove_stored
 from models.tables import Erasure, Job
+
+PENDING_AT_PROVIDER: Final = "Deletion at the provider is pending."
+PENDING_CLEANUP: Final = "A worker has yet to clean up the database. There is no upload to delete."
 
 
 class RemovedItemResponse(ResponseModel):
@@ -57,7 +60,7 @@ class ErasureResponse(ResponseModel):
             why=erasure.why,
             finished_at=erasure.finished_at,
             due_at=erasure.due_at,
-            waits_for=erasure.last_error,
+            waits_for=_waits_for(erasure),
             removed=[
                 RemovedItemResponse(
                     what=item.what,
@@ -68,6 +71,14 @@ class ErasureResponse(ResponseModel):
                 for item in list_removals(job.document_id)
             ],
         )
+
+
+def _waits_for(erasure: Erasure) -> str | None:
+    if erasure.finished_at is not None:
+        return None
+    if erasure.last_error is not None:
+        return str(erasure.last_error)
+    return PENDING_AT_PROVIDER if remaining_at_provider(erasure.document_id) else PENDING_CLEANUP
 
 
 class Eraser(Service):

@@ -14,6 +14,7 @@ from pydantic import Field
 from domain.clock import parse_utc
 from domain.job.id_prefix import PREFIX_PATTERN, PREFIX_RULE, parse_id_prefix
 from domain.job.states import JobState
+from domain.reach import Reach
 from domain.spelling import canonical_name
 from gateway.http.auth import bearer_of
 from gateway.http.parameters import (
@@ -72,12 +73,8 @@ def parse_filters(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> Jo
         raise Problem(
             400, "unknown_parameter", f"Unknown parameter {unknown!r}. Valid parameters: {names_of(LIST_PARAMETERS)}."
         )
-    tenant = TENANT.parse(req)
-    reach = bearer_of(req).reach.narrowed_to(tenant)
-    if tenant not in (None, reach.tenant):
-        raise Problem(403, "foreign_tenant", "This token cannot list another tenant's jobs.")
     return JobFilter(
-        reach=reach,
+        reach=parse_reach(req),
         states=_states(req),
         document_id=DOCUMENT.parse(req),
         user_id=USER.parse(req),
@@ -87,6 +84,15 @@ def parse_filters(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> Jo
         since=SINCE.parse(req, now, zone),
         latest=LATEST.parse(req),
     )
+
+
+def parse_reach(req: falcon.asgi.Request) -> Reach:
+    """Return the token's reach within the requested tenant. Raise a 403 `Problem` for a tenant beyond it."""
+    tenant = TENANT.parse(req)
+    reach = bearer_of(req).reach.narrowed_to(tenant)
+    if tenant not in (None, reach.tenant):
+        raise Problem(403, "foreign_tenant", "This token cannot list another tenant's jobs.")
+    return reach
 
 
 def parse_cursor(req: falcon.asgi.Request) -> JobCursor | None:
@@ -111,7 +117,12 @@ def decode_cursor(cursor: str) -> JobCursor | None:
 
 def encode_cursor(job: Job) -> str:
     """Return the opaque, stable cursor of the page that follows a job."""
-    return urlsafe_b64encode(f"{job.created_at.isoformat()} {job.job_id}".encode()).decode().rstrip("=")
+    return encode_position(JobCursor(job.created_at, job.job_id))
+
+
+def encode_position(position: JobCursor) -> str:
+    """Return the cursor that `decode_cursor` turns back into this position."""
+    return urlsafe_b64encode(f"{position.created_at.isoformat()} {position.job_id}".encode()).decode().rstrip("=")
 
 
 def _states(req: falcon.asgi.Request) -> list[JobState] | None:

@@ -15,6 +15,7 @@ from pydantic import Field
 
 from domain.errors import RequestRejected
 from domain.money.amounts import to_credits
+from domain.spreadsheet_cells import name_cell, text_cell
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.parameters import (
@@ -42,8 +43,6 @@ from models.money.usage import Calendar, GroupBy, Usage, UsageFilter, UsageRow, 
 MAX_CONCURRENT_REPORTS: Final = 2
 """A report may aggregate years of data, on the same thread pool that accepts submissions."""
 COLUMNS: Final = ("documents", "pages", "credits", "usd", "saved_credits", "saved_usd")
-FORMULA_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r", "\n", "＝", "＋", "－", "＠")
-"""Characters that can start a spreadsheet formula (OWASP, CSV injection)."""
 
 CSV: Final = "text/csv; charset=utf-8"
 
@@ -212,19 +211,10 @@ def to_csv(report: Usage, *by: GroupBy, for_excel: bool = False) -> str:
         cells = [f"{number:f}" for amount, usd in amounts for number in (to_credits(amount).normalize(), usd)]
         if has_names:
             user = row.user or UserName("")
-            cells += [_name_cell(user.name), _name_cell(user.email or "")]
+            cells += [name_cell(user.name), name_cell(user.email or "")]
         keys = list(row.keys.values()) if len(by) > 1 else [row.key]
-        writer.writerow([*map(_text_cell, keys), row.documents, row.pages, *cells])
+        writer.writerow([*map(text_cell, keys), row.documents, row.pages, *cells])
     return text.getvalue()
-
-
-def _text_cell(text: str) -> str:
-    return f"'{text}" if text.lstrip(" ").startswith(FORMULA_PREFIXES) else text
-
-
-def _name_cell(name: str) -> str:
-    """Any user of an app can choose a name, so guard its parts too: in some locales a semicolon starts a new cell."""
-    return ";".join(_text_cell(part) for part in name.replace('"', "'").split(";"))
 
 
 def _parse_span(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> UsageFilter:

@@ -18,7 +18,7 @@ from parsegate.cli.commands.client import print_outcomes, print_warnings
 from parsegate.cli.commands.parameters import SECONDS, Choice, confirm
 from parsegate.cli.commands.redo import redo_jobs
 from parsegate.cli.commands.retry import retry_jobs
-from parsegate.cli.connection import call, call_once, connect, is_server_down, is_server_running
+from parsegate.cli.connection import call, connect, is_server_down, is_server_running
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id, resolve_job_ids
@@ -81,17 +81,30 @@ def list_jobs(
     Example: parsegate jobs list --state failed --state rejected
     """
     params = {"state": ",".join(states) or None, "q": text, "tenant": tenant, "since": since}
-    page = call_once("GET", "/v1/documents", params={**params, "limit": limit, "cursor": cursor})
-    print_result(page, _print_job_page, as_json=as_json)
+    with connect() as client:
+        page = call(client, "GET", "/v1/documents", params={**params, "limit": limit, "cursor": cursor})
+        if as_json:
+            print_json(page)
+        else:
+            _print_job_page(page, with_tenant=tenant is None and _sees_several_tenants(client, page["items"]))
 
 
-def _print_job_page(page: Mapping[str, Any]) -> None:
+def _sees_several_tenants(client: Client, listed: Sequence[Mapping[str, Any]]) -> bool:
+    """Whether the token reaches documents of several tenants, even if one tenant's jobs fill the page."""
+    tenants = {job["tenant"] for job in listed}
+    if len(tenants) == 1:
+        storage = call(client, "GET", "/v1/storage")["items"]
+        tenants |= {item["tenant"] for item in storage if item["used_bytes"]}
+    return len(tenants) > 1
+
+
+def _print_job_page(page: Mapping[str, Any], *, with_tenant: bool) -> None:
     if not page["items"]:
         click.echo("No jobs found.")
         return
     from parsegate.cli.tables import print_job_list
 
-    print_job_list(page["items"])
+    print_job_list(page["items"], with_tenant=with_tenant)
     print_warnings(page["items"])
     if page["next_cursor"] is not None:
         click.echo(f"For the next page, add --cursor {page['next_cursor']}", err=True)
@@ -289,7 +302,7 @@ def _print_erasure(erasure: Mapping[str, Any]) -> None:
         location = printable(item["where"])
         click.echo(f"  {format_time(item['at'])}  {item['outcome']:<8}  {item['what'].replace('_', ' ')}  {location}")
     if erasure["finished_at"] is None:
-        click.echo(f"  in progress: {printable(erasure['waits_for'] or 'deletion at the provider is pending')}")
+        click.echo(f"  in progress: {printable(erasure['waits_for'])}")
     else:
         click.echo(f"  finished at {format_time(erasure['finished_at'])}")
 

@@ -21,6 +21,7 @@ from llamaparse.schemas import JobStatus, ParseResult
 from llamaparse.simulator import RunningSimulator
 from models.admin.audit_log import ChangeKind, list_changes
 from models.db.database import close_connection
+from models.jobs.sent_files import ProviderCopy, SentFilter, list_sent
 from models.jobs.snapshot import get_snapshot
 from models.money import ledger_check
 from models.recovery.checkpoint import mark_restored, read_restored, unmark_restored
@@ -92,6 +93,8 @@ def test_an_older_copy_goes_on_without_paying_twice(kind: str, tmp_path: Path, s
                 document_id = Job.get_by_id(result.job_id).document_id
                 assert text_of(document_id) in world.services.store.read(result.markdown_path).decode()
             assert Attempt.select().where(Attempt.billed > 0).count() == paid
+            sent = {row.sha256 for row in list_sent(SentFilter(), 100)}
+            assert sent == {document.raw_sha256 for document in Document.select()}
             assert (read_restored(), ledger_check.find_ledger_inconsistencies()) == (None, [])
             close_connection()
 
@@ -125,6 +128,7 @@ def test_deletion_removes_provider_jobs_created_after_the_backup(
                 world.drain()
             assert not provider.client.list_jobs().items
             assert not provider.client.list_files(external_file_id=upload).items
+            assert [row.provider_copy for row in list_sent(SentFilter(), 100)] == [ProviderCopy.DELETED]
             close_connection()
 
 
