@@ -58,6 +58,8 @@ class Document(Base):
 
     `external_id` and `external_user_id` are the caller's ids if the UUID columns hold derived ones (`domain.ids`).
 
+    `folded_filename` is the name as a search compares it, or None if the name is ASCII (`domain.name_search`).
+
     `charset` is the encoding that the `Content-Type` of the upload or the source stated.
 
     `user_name` and `user_email` are what an app calls the user (`models.jobs.user_names`).
@@ -69,6 +71,7 @@ class Document(Base):
     request_sha256 = TextField(column_name="order_sha256")
     source = TextField(null=True)
     filename = TextField()
+    folded_filename = TextField(null=True)
     raw_path = TextField()
     raw_sha256 = TextField(null=True)
     raw_bytes = BigIntegerField(null=True)

@@ -8,11 +8,12 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
-from peewee import SQL, Case, fn
+from peewee import SQL, Case, NodeList, fn
 
 from domain.ids import CallerId, loose_uuid
 from domain.job.id_prefix import id_range
 from domain.job.states import JobState
+from domain.name_search import fold
 from domain.reach import EVERYTHING, Reach
 from models.db.database import is_postgres, reading, without_plan_cache
 from models.db.rows import fields_of
@@ -29,7 +30,7 @@ class JobFilter:
 
     Args:
         document_id, user_id: a UUID matches the internal id, and text the id as given, in every selected tenant.
-        text: part of the filename, in any case, or a complete job, document or correlation id.
+        text: part of the filename, in any case and Unicode form, or a complete job, document or correlation id.
         since, until: inclusive bounds on the creation time.
         id_prefix: the first hex digits of the job id.
         latest: whether to leave out jobs that a retry or re-parse has replaced.
@@ -151,16 +152,28 @@ def _matches_text(text: str) -> Any:
         id_value = UUID(text)
     except ValueError:
         return _has_name(text)
-    return (Job.job_id == id_value) | Job.document.in_(_documents_named(id_value)) | (Job.correlation_id == id_value)
+    # Files are often named after a hash or an id. In one condition with the name, the ids could use no index.
+    job: Any = Job.alias()
+    has_id = (job.job_id == id_value) | job.document.in_(_documents_named(id_value)) | (job.correlation_id == id_value)
+    named: Any = Document.alias()
+    has_name = job.document.in_(named.select(named.document_id).where(_is_named(named, text)))
+    jobs = job.select(job.job_id)
+    return Job.job_id.in_(jobs.where(has_id).union_all(jobs.where(has_name)))
+
+
+def _is_named(document: Any, text: str) -> Any:
+    # SQLite's LIKE folds ASCII by itself. PostgreSQL's expression is that of the index `document_filename`.
+    ascii_name = fn.lower(NodeList((document.filename, SQL('COLLATE "C"')))) if is_postgres() else document.filename
+    return fn.coalesce(document.folded_filename, ascii_name).contains(fold(text)) | (document.external_id == text)
 
 
 def _has_name(text: str) -> Any:
     if is_postgres():
-        return Document.filename.contains(text) | (Document.external_id == text)
+        return _is_named(Document, text)
     # SQLite has no index for this. Looking up each job's document finds a common name at once, but a rare one is found
     # much faster by reading all documents in order. SQLite does that only when it first gets past the newest jobs.
     named: Any = Document.alias()
-    matches = named.select(named.document_id).where(named.filename.contains(text) | (named.external_id == text))
+    matches = named.select(named.document_id).where(_is_named(named, text))
     newest: Any = Job.alias()
     cutoff = newest.select(newest.created_at).order_by(newest.created_at.desc()).limit(1).offset(NEWEST_JOBS)
     looked_up = fn.EXISTS(matches.where(named.document_id == Job.document))

@@ -18,6 +18,7 @@ from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag, with_local
 from domain.job.states import JobState
 from domain.job.submission import Submission, raw_path
 from domain.job.transitions import CRASH
+from domain.name_search import folded_filename
 from domain.settings import Mode
 from models.admin.runtime_settings import mode_of_process
 from models.db.compiled_queries import Prepared, PreparedUpdate
@@ -178,6 +179,7 @@ def _document_columns(submission: Submission, document_id: UUID, content_sha256:
         "request_sha256": submission.fingerprint(content_sha256),
         "source": submission.source,
         "filename": submission.display_name,
+        "folded_filename": folded_filename(submission.display_name),
         "raw_path": raw_path(submission.user_uuid, document_id, submission.display_name),
         "metadata": submission.metadata or None,
     }

@@ -2,7 +2,7 @@
 
 A step is SQL for both databases; ``{uuid}``, ``{time}``, ``{json}``, ``{serial}``, ``{hot}`` and ``{clustered}`` stand
 for what differs. A statement ends with a semicolon at the end of a line; one after the comment ``-- only: postgres`` or
-``-- only: sqlite`` is for that database.
+``-- only: sqlite`` is for that database. What SQL cannot compute is in `_PYTHON_STEPS`.
 `migrate` takes a lock, so that two processes may start at once. A process refuses to start on a schema that it does
 not know (`check_schema`).
 """
@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from importlib import resources
 from typing import Final
@@ -24,6 +24,7 @@ from models.db.database import database, is_postgres, reading, transaction
 from models.db.moved import MOVED_NUMBER, read_moved_mark
 from models.db.schemas import check_search_path
 from models.db.web_roles import revoke_web_roles
+from models.migrations.stored_names import fold_stored_names
 
 _LOCK: Final = 0x70617273
 """The PostgreSQL advisory lock that migrating processes take (an arbitrary constant).
@@ -52,6 +53,8 @@ _ONLY: Final = "-- only: "
 _CREATE: Final = re.compile(r"\s*CREATE (?:OR REPLACE )?(TABLE|VIEW|FUNCTION) (?:IF NOT EXISTS )?(\w+)")
 _RENAME: Final = re.compile(r"\s*ALTER TABLE (\w+) RENAME TO")
 _NAME: Final = re.compile(r"(\d{4})_(\w+)\.sql")
+_PYTHON_STEPS: Final[Mapping[str, Callable[[], None]]] = {"folded_names": fold_stored_names}
+"""What runs after the SQL of the migration with this name, in its transaction."""
 
 
 def steps() -> list[tuple[int, str, str]]:
@@ -177,6 +180,8 @@ def _apply(number: int, name: str, sql: str) -> None:
     try:
         for statement in _statements(sql):
             database.execute_sql(statement)
+        if name in _PYTHON_STEPS:
+            _PYTHON_STEPS[name]()
     except (OperationalError, ProgrammingError) as error:
         raise DatabaseError(f"Migration {number:04d}_{name} failed: {error}") from error
     record = "INSERT INTO schema_migration VALUES (%s, %s, %s)"

@@ -126,7 +126,13 @@ def _delete(document_id: UUID, *, initiator: str, why: str, now: datetime, is_ro
 
 def _blank(document_id: UUID, now: datetime) -> None:
     Document.update(
-        deleted_at=now, filename=DELETED_FILENAME, source=None, metadata=None, user_name=None, user_email=None
+        deleted_at=now,
+        filename=DELETED_FILENAME,
+        folded_filename=None,
+        source=None,
+        metadata=None,
+        user_name=None,
+        user_email=None,
     ).where(Document.document_id == document_id).execute()
     Job.update(
         erased_at=now,

@@ -1,13 +1,20 @@
-"""A search by name finds the newest jobs and the older ones alike, although SQLite checks them in different ways."""
+"""A search by name: in any script, and of new and old jobs alike, although SQLite checks them in different ways."""
 
 from datetime import UTC, datetime, timedelta
+from unicodedata import normalize
 
 import pytest
 
-from domain.reach import Reach
-from models.jobs.listing import JobFilter, list_jobs
+from domain.reach import EVERYTHING, Reach
+from models.db.database import close_connection, database, open_database, transaction
+from models.jobs.cancel import cancel_job
+from models.jobs.listing import JobFilter, _is_named, list_jobs
 from models.jobs.records import accept_submission
-from tests.support.database import KINDS, make_submission, state_of
+from models.migrations import migrate, steps
+from models.storage.erasures import open_erasure
+from models.tables import Document
+from tests.support.database import KINDS, database_of, make_submission, state_of
+from tests.support.money import create_job
 
 START = datetime(2026, 11, 24, tzinfo=UTC)
 
@@ -25,3 +32,88 @@ def test_a_search_finds_new_and_old_jobs_of_its_tenant(kind, tmp_path, monkeypat
             )
         found = list_jobs(JobFilter(Reach("acme"), text="INVOICE"), 10)
     assert [job.document.filename for job in found] == ["invoice-3.pdf", "invoice-2.pdf", "Invoice-1.pdf"]
+
+
+def submit(name, **fields):
+    return create_job(START, source="file:///a.pdf", filename=name, **fields)
+
+
+def names_found(text, reach=EVERYTHING):
+    return sorted(job.document.filename for job in list_jobs(JobFilter(reach, text=text), 20))
+
+
+MAC_RESUME = normalize("NFD", "Résumé.pdf")
+SEARCHES = {
+    "MÜLLER Vertrag.pdf": ["müller", "Müller vertrag", normalize("NFD", "müller"), "VERTRAG"],
+    "Договор.pdf": ["договор", "ДОГОВОР.PDF"],
+    MAC_RESUME: ["Résumé", "RÉSUMÉ", MAC_RESUME],
+    "Straße.pdf": ["STRASSE", "straße"],
+    "STRESS.pdf": ["streß", "ｓｔｒｅｓｓ"],
+    "İZMİR IŞIK.pdf": ["izmir", "ışık"],
+    "ΟΔΟΣΗΜΑ.pdf": ["οδος", "ΟΔΟΣ"],
+    "100%_Ü.pdf": ["%", "％", "_ü"],
+}
+
+
+def check_searches():
+    found = {text: names_found(text) for texts in SEARCHES.values() for text in texts}
+    assert found == {text: [name] for name, texts in SEARCHES.items() for text in texts}
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_search_ignores_case_and_unicode_form(kind, tmp_path):
+    with state_of(kind, tmp_path):
+        for name in SEARCHES:
+            submit(name)
+        check_searches()
+
+
+@pytest.mark.both_databases
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_migration_folds_stored_names(kind, tmp_path, monkeypatch):
+    monkeypatch.setattr("models.migrations.stored_names.BATCH", 3)
+    folding = [step for step in steps() if step[1].startswith("folded_name")]
+    in_order = [step for step in steps() if step not in folding] + folding
+    known = [(number, name, sql) for number, (_, name, sql) in enumerate(in_order, 1)]
+    with database_of(kind, tmp_path) as url:
+        open_database(url)
+        try:
+            migrate(known[: -len(folding)])
+            # The jobs are written with today's code, which needs the column.
+            database.execute_sql("ALTER TABLE document ADD COLUMN folded_filename TEXT")
+            for name in SEARCHES:
+                submit(name)
+            database.execute_sql("ALTER TABLE document DROP COLUMN folded_filename")
+            migrate(known)
+            check_searches()
+        finally:
+            close_connection()
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("spell", [str, lambda one: one.hex], ids=["dashes", "digits"])
+def test_text_that_looks_like_an_id_finds_both_ids_and_names(kind, spell, tmp_path):
+    with state_of(kind, tmp_path):
+        job = submit("letter.pdf", tenant="acme")
+        for text in map(spell, (job.job_id, job.document_id)):
+            submit(f"{text.upper()}.pdf", tenant="acme")
+            submit(f"{text}-foreign.pdf", tenant="other")
+            assert names_found(text, Reach("acme")) == [f"{text.upper()}.pdf", "letter.pdf"]
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_deletion_blanks_the_folded_name(kind, tmp_path):
+    with state_of(kind, tmp_path):
+        job = submit("MÜLLER.pdf")
+        assert Document.get().folded_filename == "müller.pdf"
+        cancel_job(job.job_id, initiator="t", now=START, instance="t", exchange=False)
+        open_erasure(job.document_id, initiator="t", why="asked", now=START, instance="t", exchange=False)
+        assert Document.get().folded_filename is None
+
+
+def test_postgresql_can_search_by_the_index(tmp_path):
+    with state_of("postgresql", tmp_path), transaction():
+        database.execute_sql("SET LOCAL enable_seqscan = off")
+        sql, params = Document.select(Document.document_id).where(_is_named(Document, "Müller")).sql()
+        plan = database.execute_sql(f"EXPLAIN {sql}", params).fetchall()
+    assert "document_filename" in str(plan)
