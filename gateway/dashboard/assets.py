@@ -18,6 +18,7 @@ TYPES: Final[Mapping[str, str]] = {
     "home.css": "text/css; charset=utf-8",
     "job.css": "text/css; charset=utf-8",
     "job.js": "text/javascript; charset=utf-8",
+    "back.js": "text/javascript; charset=utf-8",
     "forms.js": "text/javascript; charset=utf-8",
     "favicon.svg": "image/svg+xml",
     "htmx.min.js": "text/javascript; charset=utf-8",

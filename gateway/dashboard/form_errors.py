@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from typing import Final
 
 from domain.errors import RequestRejected
 from gateway.http.problems import Problem, capitalize_detail
+
+REVERSED_PERIOD: Final = "From is after To. Swap the dates."
 
 
 class InvalidFields(RequestRejected):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
@@ -12,10 +13,10 @@ from zoneinfo import ZoneInfo
 import falcon.asgi
 
 from domain.errors import RequestRejected
-from domain.job.states import FINAL, JobState
+from domain.job.states import JobState
 from domain.money.budgets import Period, Window, window_at
 from gateway.dashboard.fields import parse_choice
-from gateway.dashboard.form_errors import FieldChecks
+from gateway.dashboard.form_errors import REVERSED_PERIOD, FieldChecks
 from gateway.dashboard.frame import Page, text_params
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.spending import (
@@ -31,7 +32,7 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.threads import run_in
 from gateway.resource import requires
-from gateway.v1.money.usage import CSV, to_csv
+from gateway.v1.money.usage_csv import CSV, to_csv
 from models.admin.tokens import TokenScope
 from models.jobs.counts import count_by_state
 from models.money.usage import Calendar, GroupBy, UsageFilter, spending_breakdown, usage_report
@@ -41,6 +42,9 @@ MAX_DAYS: Final = 731
 YEARS: Final = range(2000, 3000)
 PARAMETERS: Final = ("since", "until", "tenant", "by")
 MAX_ROWS: Final = 20
+MAX_TENANT_IN_NAME: Final = 64
+"""In characters. A file's name may have 255 bytes."""
+_UNSAFE_IN_NAME: Final = re.compile(r"[^\w.@-]")
 
 
 @dataclass(frozen=True)
@@ -62,7 +66,9 @@ class Days:
         first = since or last - timedelta(days=DEFAULT_DAYS - 1)
         with checks.field("until"):
             if last < first:
-                raise RequestRejected("The period ends before it starts. Swap the dates.")
+                raise RequestRejected(
+                    REVERSED_PERIOD if params["until"] else "From is after today. Choose an earlier day."
+                )
             if (last - first).days >= MAX_DAYS:
                 raise RequestRejected("The period is longer than two years. Shorten it, or use 'parsegate usage'.")
         checks.finish()
@@ -106,10 +112,12 @@ class OverviewPage(Page):
     def _export(self, params: Mapping[str, str], viewer: Viewer) -> tuple[str, str]:
         by, zone = parse_choice("Parameter csv", params["csv"], GroupBy), self._settings.budget_timezone
         days = Days.parse(params, self._clock().astimezone(zone).date())
-        report = usage_report(by, _usage_filter(days.windows(zone), params, viewer), self._calendar())
+        filters = _usage_filter(days.windows(zone), params, viewer)
+        report = usage_report(by, filters, self._calendar())
         for row in report.rows:
             row.key = UNATTRIBUTED.get((by, row.key), row.key)
-        return f"usage-by-{by}-{days.first}-to-{days.last}.csv", to_csv(report, by, for_excel=True)
+        tenant = filters.reach.tenant
+        return _export_name(by, days, tenant), to_csv(report, by, for_excel=True, tenant=tenant)
 
     def _load(self, params: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         days = Days.parse(params, formatter.now.astimezone(formatter.zone).date())
@@ -128,13 +136,18 @@ class OverviewPage(Page):
             "period": days.description,
             "total": SpendingView.from_row(total, total),
             "savings": Savings.from_total(total),
-            "jobs": sum(counts.values()),
-            "states": {state: counts.get(state, 0) for state in JobState if state in FINAL or state in counts},
+            "jobs": counts,
+            "states": {state: counts.by_state[state] for state in JobState},
             "days": [SpendingView.from_row(row, total) for row in spending.days],
             "grouped": grouped,
             "groupings": groupings_for(viewer),
             "tiers": Grouped.from_rows(GroupBy.TIER, spending.tiers, total, MAX_ROWS),
         }
+
+
+def _export_name(by: GroupBy, days: Days, tenant: str | None) -> str:
+    subject = "usage" if tenant is None else f"usage-{_UNSAFE_IN_NAME.sub('_', tenant)[:MAX_TENANT_IN_NAME]}"
+    return f"{subject}-by-{by}-{days.first}-to-{days.last}.csv"
 
 
 def _form(params: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> dict[str, Any]:

@@ -130,12 +130,16 @@ class ParseJobs(Resource):
         """
         status = STATUS.parse(req)
         job_ids = JOB_IDS.parse(req)
+        since = SINCE.parse(req)
+        until = UNTIL.parse(req)
+        if since is not None and until is not None and until < since:
+            raise INVALID.problem(f"{SINCE.name} is after {UNTIL.name}. Swap them.")
         job_filter = JobFilter(
             reach=bearer_of(req).tenant_reach,
             states=None if status is None else STATES[status],
             job_ids=parse_ids(job_ids) if job_ids else None,
-            since=SINCE.parse(req),
-            until=UNTIL.parse(req),
+            since=since,
+            until=until,
         )
         size = PAGE_SIZE.parse(req)
         token = PAGE_TOKEN.parse(req)

@@ -10,12 +10,14 @@ from domain.errors import RequestRejected
 from domain.job.states import JobState
 from domain.spelling import canonical_name
 from domain.time_ranges import BOUND_HINT, parse_bound
-from gateway.dashboard.form_errors import FieldChecks
+from gateway.dashboard.form_errors import REVERSED_PERIOD, FieldChecks, InvalidFields
 from gateway.dashboard.money import Formatter, Viewer
 from models.jobs.listing import JobFilter
 from models.jobs.unresolved import UNSUCCESSFUL
 
 PARAMETERS: Final = ("q", "state", "tenant", "since", "until")
+FAILED_OR_REJECTED: Final = "unsuccessful"
+"""In place of a state: the jobs of the Failed tab."""
 UNRESOLVED: Final = "unresolved"
 """In place of a state: the failed and rejected jobs that were not retried."""
 
@@ -30,6 +32,8 @@ def job_filter(search: Mapping[str, str], viewer: Viewer, formatter: Formatter) 
     with checks.field("until"):
         until = _bound(search, "until", formatter)
     checks.finish()
+    if since is not None and until is not None and until <= since:
+        raise InvalidFields({"until": REVERSED_PERIOD})
     return JobFilter(
         reach=viewer.reach.narrowed_to(search["tenant"] or None),
         states=states,
@@ -41,7 +45,7 @@ def job_filter(search: Mapping[str, str], viewer: Viewer, formatter: Formatter) 
 
 
 def _states(text: str) -> Sequence[JobState] | None:
-    if text == UNRESOLVED:
+    if text in (FAILED_OR_REJECTED, UNRESOLVED):
         return UNSUCCESSFUL
     state = canonical_name(text, JobState)
     names = [known.value for known in JobState]

@@ -13,6 +13,12 @@
     if (event.submitter?.dataset.busy) event.submitter.textContent = event.submitter.dataset.busy;
   });
 
+  // After Back, a filter must show what the rows were loaded with, not what was entered to leave the page.
+  // `autocomplete="off"` sees to that where the page is loaded again, and this where the browser kept it.
+  addEventListener("pageshow", (event) => {
+    if (event.persisted) document.querySelectorAll("form[method=get]").forEach((form) => form.reset());
+  });
+
   // Selecting jobs. The list is replaced by live updates, so it is looked up each time.
   const boxes = () => [...document.querySelectorAll("#bulk tbody input[type=checkbox]")];
   const ticked = () => boxes().filter((box) => box.checked).length;

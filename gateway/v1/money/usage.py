@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import csv
-import io
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Final, Self
@@ -15,7 +13,6 @@ from pydantic import Field
 
 from domain.errors import RequestRejected
 from domain.money.amounts import to_credits
-from domain.spreadsheet_cells import name_cell, text_cell
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.parameters import (
@@ -36,15 +33,12 @@ from gateway.http.responses import (
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, ResponseSpec
 from gateway.resource import Resource, operation, requires
+from gateway.v1.money.usage_csv import CSV, to_csv
 from models.admin.tokens import TokenScope
-from models.jobs.user_names import UserName
 from models.money.usage import Calendar, GroupBy, Usage, UsageFilter, UsageRow, usage_report
 
 MAX_CONCURRENT_REPORTS: Final = 2
 """A report may aggregate years of data, on the same thread pool that accepts submissions."""
-COLUMNS: Final = ("documents", "pages", "credits", "usd", "saved_credits", "saved_usd")
-
-CSV: Final = "text/csv; charset=utf-8"
 
 _INVALID: Final = Rejection(422, RequestRejected.reason)
 BY: Final = ChoicesParameter(
@@ -187,34 +181,6 @@ class UsageResource(Resource):
             resp.text = to_csv(report, *by)
         else:
             resp.media = UsageResponse.from_report(report, by, span)
-
-
-def to_csv(report: Usage, *by: GroupBy, for_excel: bool = False) -> str:
-    """Format the rows as CSV (RFC 4180). Text that a spreadsheet would run as a formula gets a leading apostrophe.
-
-    The columns with the names of users are appended if the report has any.
-
-    Args:
-        for_excel: add a byte order mark, without which Excel assumes a legacy encoding. Quote
-            every cell, because in some locales a semicolon in a key would start a new one.
-    """
-    text = io.StringIO()
-    text.write("\ufeff" if for_excel else "")
-    writer = csv.writer(text, quoting=csv.QUOTE_ALL if for_excel else csv.QUOTE_MINIMAL)
-    has_names = any(row.user for row in report.rows)
-    headings = [*by, *COLUMNS]
-    if has_names:
-        headings += ["user_name", "user_email"]
-    writer.writerow(headings)
-    for row in report.rows:
-        amounts = [(row.billed, row.usd), (row.saved, row.saved_usd)]
-        cells = [f"{number:f}" for amount, usd in amounts for number in (to_credits(amount).normalize(), usd)]
-        if has_names:
-            user = row.user or UserName("")
-            cells += [name_cell(user.name), name_cell(user.email or "")]
-        keys = list(row.keys.values()) if len(by) > 1 else [row.key]
-        writer.writerow([*map(text_cell, keys), row.documents, row.pages, *cells])
-    return text.getvalue()
 
 
 def _parse_span(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> UsageFilter:

@@ -9,13 +9,16 @@ from html import unescape
 
 import pytest
 
+from domain.job.states import JobState
 from domain.job.submission import NO_USER
 from domain.money.budgets import GLOBAL_DAY
 from gateway.dashboard.spending import GROUPINGS
 from gateway.dashboard.words.labels import LABELS
 from models.admin.tokens import TokenScope
 from models.money.budgets import set_budget
-from models.money.usage import NO_TAG, NO_TOKEN
+from models.money.usage import NO_TAG, NO_TOKEN, GroupBy
+from models.storage.erasures import open_erasure
+from models.tables import Job
 from tests.browser.day import BERLIN, NOON, failed_job, seed_activity, seed_day, spend
 from tests.support.dashboard import credits_by, detail_of, shown
 
@@ -105,3 +108,54 @@ def test_invalid_period_is_explained(site):
     assert admin.get("overview", csv="colour").status_code == 422
     assert admin.get("overview", tenant="a\0b").status_code == 400
     assert admin.get("jobs", since="soon").status_code == 400
+
+
+def exported_rows(answer):
+    return list(csv.DictReader(answer.content.decode("utf-8-sig").splitlines()))
+
+
+def test_export_for_one_tenant_names_it(site):
+    spend(1, NOON, tenant="acme")
+    spend(2, NOON, tenant='a/"b')
+    admin = site.log_in()
+    period = {"since": "2026-11-24", "until": "2026-11-24"}
+    for session, asked, tenant, name in (
+        (admin, "acme", "acme", "usage-acme"),
+        (admin, 'a/"b', 'a/"b', "usage-a__b"),
+        (site.log_in(TokenScope.READ, tenant="acme"), 'a/"b', "acme", "usage-acme"),
+        (admin, "", None, "usage"),
+    ):
+        answer = session.get("overview", csv="day", tenant=asked, **period)
+        assert [(row["day"], row.get("tenant")) for row in exported_rows(answer)] == [("2026-11-24", tenant)]
+        assert f'"{name}-by-day-2026-11-24-to-2026-11-24.csv"' in answer.headers["Content-Disposition"]
+    assert admin.get("overview", csv="tenant", tenant="acme").text.count('"tenant"') == 1
+
+
+def test_ids_stay_text_in_excel_and_unchanged_for_programs(site):
+    converted = ["00123", "12345678901234567890", "1e5", "3-4", "1.10", "MARCH1", "TRUE"]
+    plain = ["ada", "customer-1", "e5", "may", "3f2c"]
+    for user_id in converted + plain:
+        spend(1, NOON, user_id=user_id, tenant="007")
+    rows = exported_rows(site.log_in().get("overview", csv="user", tenant="007"))
+    assert {row["user"] for row in rows} == {*plain, *(f'="{user_id}"' for user_id in converted)}
+    assert {(row["tenant"], row["credits"]) for row in rows} == {('="007"', "1")}
+    api = site.gateway.client(TokenScope.ADMIN).get("/v1/usage?by=user&tenant=007&format=csv")
+    assert {row["user"] for row in exported_rows(api)} == {*plain, *converted}
+
+
+def test_deleting_a_document_changes_no_total(site):
+    spend(2, NOON, tenant="acme", user_id="ada")
+    failed_job(NOON)
+    api = site.gateway.client(TokenScope.ADMIN)
+
+    def totals():
+        page = site.log_in().get("overview").text
+        submitted = re.search(r'Jobs submitted</span><span class="big">(\d+)', page)[1]
+        return submitted, [api.get("/v1/usage", params={"by": by}).json() for by in GroupBy]
+
+    before = totals()
+    Job.update(state=JobState.CANCELLED, finished_at=NOON, due_at=None).where(Job.finished_at.is_null()).execute()
+    for job in list(Job.select()):
+        open_erasure(job.document_id, initiator="t", why="asked", now=NOON, instance="t", exchange=False)
+    assert totals() == before
+    assert before[0] == "2"

@@ -429,6 +429,7 @@ def test_tenants_do_not_see_each_other(sdk: LlamaCloud, provider: Provider, runn
         "/api/v2/parse?page_size=-1",
         "/api/v2/parse?page_token=MDAwMS0wMS0wMVQwMDowMDowMCsxNDowMCA2ZjFjMmYwZS0wMDAwLTQwMDAtODAwMC0wMDAwMDAwMDAwMDA",
         "/api/v2/parse?created_at_on_or_after=0001-01-01T00:00:00%2B14:00",
+        "/api/v2/parse?created_at_on_or_after=2026-11-25T00:00:00Z&created_at_on_or_before=2026-11-24T00:00:00Z",
         "/api/v2/parse?status=DONE",
         "/api/v1/beta/files?page_size=" + "9" * 30,
         "/api/v1/beta/files?page_token=W10",
