@@ -1,87 +1,102 @@
-"""An output folder that an earlier release wrote is continued without paying again. Release 0.1.0 had no ``parse``."""
+"""An output folder that an earlier release wrote with its own server is continued without paying again."""
 
 import os
-import subprocess
-import sys
 from pathlib import Path
 
+import httpx
 import pytest
 
-from domain.settings import Routing
-from tests.integration.folders.history import Request
-from tests.integration.folders.outputs import read_outputs
-from tests.integration.folders.site import running_site
+from parsegate_client import Client
+from tests.support.commands.parse import at_noon, real, run
+from tests.support.commands.parse_fixtures import in_tmp_path, simulator  # noqa: F401
 from tests.support.database import KINDS
-from tests.support.releases import extract_release
-from tests.support.system.processes import environment_without_settings
-from tests.support.waiting import until
+from tests.support.releases import WITH_PARSE, extract_release
+from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.system.processes import Program
+from tests.support.system.servers import free_port
 
-ARGUMENTS = ("parse", "in", "-o", "out")
+pytestmark = [pytest.mark.slow, pytest.mark.tier("full")]
+
+PARSE = ("parse", "in", "-o", "out", "--tier", "cost_effective")
+PAGE_CREDITS = 3
+ONE_DOCUMENT_USD = "0.01"
+"""Enough for one document but not two, at every release's price."""
 
 
-@pytest.fixture(scope="module", params=KINDS)
-def site(request, tmp_path_factory):
-    with running_site(tmp_path_factory.mktemp("server"), request.param) as running:
-        yield running
+class Installation:
+    """One data directory and output folder. Each command starts its own server there."""
+
+    def __init__(self, provider, release, settings):
+        self._provider = provider
+        self._settings = real(provider) | at_noon() | {"PARSEGATE_REUSE_SECONDS": ""} | settings
+        self._on_release = {"PYTHONPATH": f"{release}{os.pathsep}{os.environ['PYTHONPATH']}"}
+
+    def run(self, *arguments, status=0, **settings):
+        done = run(self._settings | settings, *arguments)
+        assert done.returncode == status, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def run_release(self, *arguments, **settings):
+        return self.run(*arguments, **self._on_release, **settings)
+
+    def delete_documents(self):
+        with Program("up", "--port", str(free_port()), folder=Path.cwd(), environment=self._settings) as up:
+            url = up.ready_url()
+            with Client(url, Path("parsegate-data/admin-token").read_text()) as client:
+                for job in list(client.jobs()):
+                    client.request("DELETE", f"/v1/documents/{job.job_id}")
+
+    def billed_pages(self):
+        return httpx.get(f"{self._provider.base_url}/_sim/stats").json()["credits_billed"] / PAGE_CREDITS
 
 
-@pytest.fixture(
-    scope="module",
-    params=[
-        *("f4f12f4", "2750e616", "ec9e14f4", "c9a124ad", "a8322859"),
-        *("5dddd8c1", "b8467679", "b08768e8", "d59d0a05", "c3b34e42", "bd35077f", "9cca3ff2", "9ccb4a43"),
-        *("130f26ca", "db43215d", "6c52c4c7", "501c3b44"),
-    ],
-)
+def write(*names):
+    """Write documents with an easy page and a hard one."""
+    Path("in").mkdir(exist_ok=True)
+    for name in names:
+        Path(f"in/{name}.pdf").write_bytes(mixed_pdf("pT", name))
+
+
+@pytest.fixture(scope="module", params=WITH_PARSE)
 def release(request, tmp_path_factory):
     return extract_release(request.param, tmp_path_factory.mktemp("release"))
 
 
-def parse_with_release(release, site, setting, status=0):
-    environment = environment_without_settings() | site.connect(setting)
-    environment["PYTHONPATH"] = f"{release}{os.pathsep}{os.environ['PYTHONPATH']}"
-    with subprocess.Popen([sys.executable, "-m", "parsegate", *ARGUMENTS], env=environment) as process:
-        until(lambda: site.finish_jobs() or process.poll() is not None, 120)
-    assert process.returncode == status
+@pytest.fixture(params=KINDS)
+def installation(request, release, simulator, tmp_path):  # noqa: F811
+    settings = {"HOME": str(tmp_path / "home"), "XDG_STATE_HOME": ""}
+    if request.param != "sqlite":
+        settings["PARSEGATE_DATABASE_URL"] = request.getfixturevalue("postgres_url")
+    return Installation(simulator, release, settings)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("setting", list(Routing))
-def test_results_stay_and_serve_a_renamed_file_after_the_server_has_deleted_them(release, history, site, setting):
-    history.write("in/a.pdf")
-    history.write("in/b.pdf")
-    parse_with_release(release, site, setting)
-    history.delete_at_server()
-    history.rename("in/b.pdf", "in/c.pdf")
+@pytest.mark.parametrize("routing", ["provider", "auto"])
+def test_paid_results_stay_and_serve_a_renamed_file_after_the_server_has_deleted_them(installation, routing):
+    write("a", "b")
+    installation.run_release(*PARSE, PARSEGATE_ROUTING=routing)
+    billed = installation.billed_pages()
+    installation.delete_documents()
+    Path("in/b.pdf").rename("in/c.pdf")
 
-    assert "1 copied, 1 unchanged" in site.run(*ARGUMENTS, routing=setting).output
-    assert site.jobs() == []
-
-
-@pytest.mark.slow
-def test_pages_that_a_setting_kept_local_are_replaced_only_once_routing_is_off(release, history, site):
-    history.write("in/a.pdf")
-    parse_with_release(release, site, Routing.AUTO)
-
-    assert "1 unchanged" in site.run(*ARGUMENTS, routing=Routing.AUTO).output
-    assert "1 parsed" in site.run(*ARGUMENTS).output
-    assert read_outputs("out")[Path("out/a.md")].is_all_paid
-    assert sum(job["credits"] for job in site.jobs()) == 6
+    assert "1 copied, 1 unchanged" in installation.run(*PARSE, PARSEGATE_ROUTING=routing)
+    assert installation.billed_pages() == billed > 0
 
 
-@pytest.mark.slow
-def test_the_waiting_jobs_of_an_earlier_release_are_continued_or_cancelled(release, history, site):
-    history.write("in/a.pdf")
-    history.parse(Request(output="first"))  # A budget that has paid for something defers a job instead of rejecting it.
-    for name in "abc":
-        history.write(f"in/{name}.pdf")
-    with site.budget(6):
-        parse_with_release(release, site, Routing.PROVIDER, status=1)
-    excluded = next(job["filename"] for job in site.jobs() if job["state"] == "deferred")
-    before = site.billed()
-    site.is_own_server = True
+def test_pages_that_a_setting_kept_local_are_bought_only_once_routing_is_off(installation):
+    write("a")
+    installation.run_release(*PARSE, PARSEGATE_ROUTING="auto")
 
-    outcome = site.run(*ARGUMENTS, "--exclude", excluded)
+    installation.run(*PARSE, PARSEGATE_ROUTING="auto")
+    assert installation.billed_pages() == 1
+    assert "1 parsed" in installation.run(*PARSE, PARSEGATE_ROUTING="provider")
+    assert installation.billed_pages() == 2
 
-    assert "1 parsed, 1 unchanged" in outcome.output
-    assert outcome.price == outcome.cost == site.billed() - before == 6
+
+def test_waiting_jobs_are_continued_or_cancelled(installation):
+    write("a", "b", "c")
+    installation.run_release(*PARSE, status=1, PARSEGATE_DAILY_BUDGET_USD=ONE_DOCUMENT_USD)
+    assert installation.billed_pages() == 2
+    excluded = next(name for name in "abc" if not Path(f"out/{name}.md").exists())
+
+    assert "1 parsed, 1 unchanged" in installation.run(*PARSE, "--exclude", f"{excluded}.pdf")
+    assert installation.billed_pages() == 4

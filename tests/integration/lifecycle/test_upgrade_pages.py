@@ -23,7 +23,7 @@ from models.storage.results import read_markdown
 from models.tables import Attempt, Job
 from tests.support.database import KINDS, database_of
 from tests.support.money import limit
-from tests.support.releases import extract_release, run_on_release
+from tests.support.releases import WITH_PARSE, extract_release, run_on_release
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.world import world_of
 
@@ -55,31 +55,9 @@ SINCE_0_2 = {**IN_LATER_RELEASES, "copy_of_deleted": (ALL, 6), "selection_of_del
 DOCUMENTS = {
     "7d5b0fb": IN_EVERY_RELEASE,
     "f4f12f4": {**IN_LATER_RELEASES, "copying": (ALL, 6), "routed_all_easy": (ALL, 0)},
-    "2750e616": SINCE_0_2,
-    "ec9e14f4": SINCE_0_2,
-    "c9a124ad": SINCE_0_2,
-    "a8322859": SINCE_0_2,
-    "5dddd8c1": SINCE_0_2,
-    "b8467679": SINCE_0_2,
-    "b08768e8": SINCE_0_2,
-    "d59d0a05": SINCE_0_2,
-    "c3b34e42": SINCE_0_2,
-    "bd35077f": SINCE_0_2,
-    "9cca3ff2": SINCE_0_2,
-    "9ccb4a43": SINCE_0_2,
-    "130f26ca": SINCE_0_2,
-    "db43215d": SINCE_0_2,
-    "6c52c4c7": SINCE_0_2,
-    "501c3b44": SINCE_0_2,
+    **dict.fromkeys(WITH_PARSE[1:], SINCE_0_2),
 }
-SCRIPTS = dict.fromkeys(
-    (
-        *("ec9e14f4", "c9a124ad", "a8322859", "5dddd8c1", "b8467679"),
-        *("b08768e8", "d59d0a05", "c3b34e42", "bd35077f", "9cca3ff2", "9ccb4a43", "130f26ca", "db43215d"),
-        *("6c52c4c7", "501c3b44"),
-    ),
-    "2750e616",
-)
+SCRIPTS = dict.fromkeys(WITH_PARSE[2:], "2750e616")
 """The releases on which an earlier one's script still runs."""
 AGES = dict.fromkeys(("2750e616", *SCRIPTS), timedelta(days=7))
 """How long ago a release wrote its data. Older releases' results are sure to be reused only if they are recent."""
