@@ -50,6 +50,7 @@ from gateway.v1.documents.local_only import LocalOnly, LocalOnlySearch
 from gateway.v1.documents.progress import JobEvents
 from gateway.v1.documents.redo import Redo
 from gateway.v1.documents.resource import DocumentJob, Documents
+from gateway.v1.documents.retry_quote import RetryQuotes
 from gateway.v1.documents.sent import SentFiles
 from gateway.v1.documents.storage import StorageResource
 from gateway.v1.money.budget import BudgetResource
@@ -176,6 +177,7 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/v1/documents/{job_id:uuid}/cancel": JobCancel(dependencies),
         "/v1/documents/{job_id:uuid}/cancel-unsent": JobCancelUnsent(dependencies),
         "/v1/documents/{job_id:uuid}/retry": JobRetry(dependencies),
+        "/v1/documents/{job_id:uuid}/quote-retry": RetryQuotes(dependencies, counting),
         "/v1/sent": SentFiles(dependencies),
         "/v1/batches": Batches(dependencies),
         "/v1/batches/{batch_id:uuid}": BatchItem(dependencies),
@@ -204,7 +206,7 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/v1/mode": ModeResource(dependencies),
         **_llamacloud_routes(dependencies, counting, watcher),
         **ocr_routes(dependencies, counting, watcher),
-        **dashboard_routes(dependencies, sessions, rejections),
+        **dashboard_routes(dependencies, sessions, rejections, counting),
         "/healthz": Healthz(dependencies),
         "/readyz": Readyz(dependencies),
         "/metrics": Metrics(dependencies),

@@ -319,14 +319,14 @@ def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit:
     whole = format_allowance(limit, price)
     pages = f"{plan.estimated:,} page{'s' * (plan.estimated != 1)}"
     cost = f"up to {needed} for {pages}"
-    smaller = "request fewer pages, set split"
+    other_way = "Through the API or a command, you can also request fewer pages or set split."
     if plan.floor:
         cost = f"an estimated {needed} for its sheets and cells"
-        smaller = "use a smaller spreadsheet"
+        other_way = "You can also use a smaller spreadsheet."
     elif plan.is_estimate:
         cost = f"an estimated {needed} for about {pages}"
     budget = key.description if key.is_private else f"{key.description}, which is {whole}"
     return RequestRejected(
-        f"The job costs {cost}. That exceeds {budget}. Raise the budget, {smaller} or choose a cheaper tier.",
+        f"The job costs {cost}. That exceeds {budget}. Raise the budget or choose a cheaper tier. {other_way}",
         reason="over_a_whole_window",
     )

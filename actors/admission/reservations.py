@@ -230,7 +230,7 @@ def defer(
     relief = "credits are available" if shortage.waits_for == ACCOUNT else "the budget is raised"
     message = f"{shortage.message} The job is deferred until {until:%Y-%m-%d %H:%M} UTC, or until {relief}."
     if job.parsed_pages and needed_pages(job):
-        message = f"Pages {needed_pages(job).describe()} remain. {message}"
+        message = f"Still to parse: {needed_pages(job).describe_with_noun()}. {message}"
     # The job gives up its headroom: it can start again as soon as its lowest page limit fits.
     estimate = min_reservation(context, job)
     return apply(
@@ -254,7 +254,7 @@ def start_next_range(context: Context, snapshot: Snapshot) -> Outcome:
     goes on and the budget has no room for that, it stays `ingesting`, for the caller to complete.
     """
     job = snapshot.job
-    why = f"pages {needed_pages(job).describe()} remain"
+    why = f"still to parse: {needed_pages(job).describe_with_noun()}"
     if job.split:
         paused = apply(context, snapshot, events.Paused(why=why, estimate=min_reservation(context, job)))
         continue_with(context, "check_budget", paused.snapshot)

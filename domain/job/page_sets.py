@@ -80,6 +80,10 @@ class PageSet:
         ]
         return ", ".join(names) + (" and more" if len(self.spans) > max_spans else "")
 
+    def describe_with_noun(self) -> str:
+        """Such as ``page 4`` or ``pages 3, 7-9``."""
+        return f"{'page' if len(self) == 1 else 'pages'} {self.describe()}"
+
     def __or__(self, other: PageSet) -> PageSet:
         return self.joining(self.spans + other.spans)
 

@@ -37,6 +37,7 @@ CRASH: Final = "unexpected"
 """The `initiator` of the history entries that count a job's crashes."""
 JOINED: Final = "another caller"
 """The `initiator` of the history entries which show that a job's first caller is not the only one to wait for it."""
+CANCELLED_BY: Final = "cancelled by "
 WAS_UPLOADED: Final = "Its file was already uploaded to LlamaParse, which keeps uploads for 48 hours."
 """Ends the message of a job that was cancelled after its upload, but before it was sent."""
 REFUSED_PROBE: Final = "refused_probe"
@@ -140,7 +141,7 @@ def _admitted(event: events.Admitted, change: Change) -> None:
     if event.provenance is Provenance.MOCK:
         why = "local parser, no charge"
     if pages := PageSet.parse(event.reservation.target_pages):
-        why = f"{why} for pages {pages.describe()}"
+        why = f"{why} for {pages.describe_with_noun()}"
     _reserve(change, event.new_attempt_id, event.provenance, event.reservation, "admission", why)
 
 
@@ -541,7 +542,7 @@ def _surplus_found(event: events.SurplusFound, change: Change) -> None:
 @_rule.register
 def _cancelled(event: events.Cancelled, change: Change) -> None:
     _require(change.state in UNSENT or not event.only_if_unsent)
-    why = f"cancelled by {event.initiator}"
+    why = CANCELLED_BY + event.initiator
     _stop(change, why)
     change.move_job(JobState.CANCELLED, event.initiator, why, None)
     change.job |= {"reason": "cancelled", "message": why}

@@ -145,9 +145,9 @@ def plan_missing_pages(job: JobRow, prices: Prices) -> PagePlan:
     return replace(whole, estimated=min(len(missing), expected))
 
 
-def replan_again(job: JobRow, pages: PageSet, prices: Prices) -> PagePlan:
+def replan_again(job: JobRow, pages: PageSet, prices: Prices, *, tier: str | None = None) -> PagePlan:
     """The plan of a retry or redo of a stored job: for `pages`, or for the whole document if there are none."""
-    whole = replan_pages(job.pages or 1, job.page_count, job.tier, job.options, prices)
+    whole = replan_pages(job.pages or 1, job.page_count, tier or job.tier, job.options, prices)
     if not pages:
         return whole
     count = min(len(pages), whole.wanted)

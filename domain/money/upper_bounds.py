@@ -4,13 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import StrEnum
-from typing import Any
+from typing import Any, Final
 
 from domain.job.coverage import is_spreadsheet
 from domain.job.options import OPTIONS_SCHEMA
 from domain.job.page_ranges import requested_pages
 from domain.job.page_sets import PageSet
 from domain.job.rows import JobRow
+
+MAY_BE_SENT_AGAIN: Final = (
+    "A document's cost doubles if LlamaParse bills an attempt that fails or times out, "
+    "because it is then sent once more."
+)
+"""This holds for every price, also for an upper bound, which is that of one attempt."""
 
 
 class MayCostMore(StrEnum):
@@ -21,6 +27,7 @@ class MayCostMore(StrEnum):
     UNKNOWN_OPTION = "An option that Parsegate does not know is passed to the provider, which may charge for it."
     ROUTED = "Routing classifies the pages again on submission. If that fails, every page is paid for."
     REUSED = "Reused pages are paid for again if their earlier result is deleted, expires or cannot be divided."
+    NEW_FILE = "The source is downloaded again, and its file may be longer now."
     PRICE_CHANGE = "The document may have to wait, and the configured prices change later."
 
 
@@ -39,13 +46,19 @@ def why_may_cost_more(
 
 def covers_job(job: JobRow, quoted_pages: int, needed: PageSet) -> bool:
     """Whether the price of `quoted_pages` is an upper bound for a stored job's `needed` pages (if none: for all)."""
-    if has_unknown_options(job.options) or (needed and len(needed) > quoted_pages):
-        return False
+    return why_job_may_cost_more(job, quoted_pages, needed) is None
+
+
+def why_job_may_cost_more(job: JobRow, quoted_pages: int, needed: PageSet) -> MayCostMore | None:
+    """Return why `covers_job` is false, or None."""
+    if has_unknown_options(job.options):
+        return MayCostMore.UNKNOWN_OPTION
+    if needed and len(needed) > quoted_pages:
+        return MayCostMore.CONTINUES
     is_estimate = job.pages_guessed and not needed
-    reason = why_may_cost_more(
+    return why_may_cost_more(
         pages=quoted_pages, is_estimate=is_estimate, is_sheet=is_spreadsheet(job), options=job.options
     )
-    return reason is None
 
 
 def has_unknown_options(options: Mapping[str, Any]) -> bool:

@@ -57,8 +57,8 @@ def completeness(
 def remaining_pages_warning(remaining: PageSet) -> str:
     """The warning for a truncated result whose missing pages a retry would add."""
     return (
-        f"The result is truncated: pages {remaining.describe()} are not parsed. If the job has ended, retry it to "
-        "pay for only these."
+        f"The result is truncated: it lacks {remaining.describe_with_noun()}. If the job has ended, retry it to "
+        "pay for only what is missing."
     )
 
 
@@ -77,7 +77,8 @@ def _truncation_warning(parsed_pages: int | None) -> str:
     extent = "" if parsed_pages is None else f" after {_pages(parsed_pages)}"
     return (
         f"The result is truncated{extent}, and the document may have more. To get the rest, submit it as a new "
-        "document with a higher page_ranges.max_pages, or with page_ranges.target_pages set to the missing pages."
+        "document through the API, with a higher page_ranges.max_pages or with page_ranges.target_pages set to the "
+        "missing pages."
     )
 
 
@@ -97,8 +98,8 @@ def _failed_pages_warning(failed_pages: Sequence[int] | int, failed_locally: boo
     else:
         target = "the pages that the result marks as failed"
     return (
-        f"{_pages(count)} failed to parse. Retry the job, on a higher tier if you like, to pay for only these. "
-        f"For other options, submit a new document with page_ranges.target_pages set to {target}."
+        f"{_pages(count)} failed to parse. Retry the job, on a higher tier if you like, to pay for only what failed. "
+        f"For other options, submit a new document through the API, with page_ranges.target_pages set to {target}."
     )
 
 

@@ -50,8 +50,14 @@ class Page(Resource):
             return load(viewer, formatter), drifts.count_open(reach=viewer.reach), at
 
         content, open_drifts, at = await run_in(self._pool, load_all)
-        notice = NOTICES.get(single_param(req, "done") or "")
-        common = {"notice": notice, "at": at, "here": req.relative_uri, **_error_context(form_error)}
+        done = single_param(req, "done") or ""
+        common = {
+            "notice": NOTICES.get(done),
+            "is_warning": done in WARNINGS,
+            "at": at,
+            "here": req.relative_uri,
+            **_error_context(form_error),
+        }
         text = render(template, **common, **content, **layout_context(req, open_drifts))
         send_html(resp, text, 200 if form_error is None else 422)
 
@@ -68,6 +74,7 @@ def _error_context(error: RequestRejected | None) -> dict[str, Any]:
 NOTICES: Final[Mapping[str, str]] = {
     "cancelled": "Job cancelled.",
     "retried": "Document resubmitted. This is its new job.",
+    "already_retried": "The job was already retried, so nothing was submitted. This is the document's latest job.",
     "deleted": "Document deleted.",
     "ordered": "Document submitted.",
     "mode": "Mode changed for all processes.",
@@ -83,6 +90,8 @@ NOTICES: Final[Mapping[str, str]] = {
     "enabled": "Receiver enabled. Resend the events that it missed.",
 }
 """Confirmation messages, keyed by the `done` query parameter."""
+WARNINGS: Final = frozenset({"already_retried", "budget_unused"})
+"""The notices that report no plain success."""
 
 
 def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, object]:

@@ -15,6 +15,7 @@ from domain.job.long_sheets import has_long_sheet
 from domain.job.non_documents import is_non_document
 from domain.job.provenance_labels import provenance_label
 from domain.job.states import FROM_LOCAL_PARSER, JobState, Provenance
+from domain.job.transitions import CANCELLED_BY
 from domain.job.waiting import WaitCause, wait_cause_of
 from domain.money.savings import Saving
 from domain.reach import Reach
@@ -81,7 +82,7 @@ class JobView:
             saved_by=" and ".join(name for name, amount in saving._asdict().items() if amount),
             submitted_at=formatter.time(job.created_at),
             reason=job.reason if job.state in UNSUCCESSFUL else None,
-            message=job.message,
+            message=describe_message(job),
             warnings=completeness["warnings"],
             lacks_pages=bool(completeness["truncated"] or completeness["failed_pages"]),
             is_simulated=is_simulated(job),
@@ -96,6 +97,13 @@ def job_views(jobs: Sequence[Job], formatter: Formatter, reach: Reach) -> list[J
     completeness = completeness_by_job(jobs)
     savings = saved_by_job(jobs, reach)
     return [JobView.from_job(job, formatter, completeness[job.job_id], savings[job.job_id]) for job in jobs]
+
+
+def describe_message(job: Job) -> str | None:
+    """A job's message, to be shown beside its state. It does not repeat the state "Cancelled"."""
+    if job.message is None or not job.message.startswith(CANCELLED_BY):
+        return job.message
+    return f"Stopped by {job.message.removeprefix(CANCELLED_BY).rstrip('.')}."
 
 
 def _describe_source(job: Job) -> str | None:

@@ -45,6 +45,8 @@ from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.http.urls import path_prefix
 from gateway.resource import Resource, requires
+from gateway.v1.documents.retry_quote import RetryQuotes
+from gateway.v1.money.page_counts import PageCounter
 from gateway.v1.money.usage import MAX_CONCURRENT_REPORTS
 from gateway.webhooks.rejections import RejectionLog
 from models.admin.sessions import end_session, has_session_ended
@@ -61,12 +63,15 @@ ENDED_SESSION_KEPT_FOR: Final = 2 * SESSION_LIFETIME
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
-def dashboard_routes(dependencies: Dependencies, sessions: Sessions, rejections: RejectionLog) -> dict[str, Resource]:
+def dashboard_routes(
+    dependencies: Dependencies, sessions: Sessions, rejections: RejectionLog, counting: PageCounter
+) -> dict[str, Resource]:
     """Return the dashboard's resources by URI template."""
     searches = search_limit()
     reports = asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
     dead_letters = DeadLetterCount(dependencies)
     savings = HourlySavings()
+    retry_quotes = RetryQuotes(dependencies, counting)
     return {
         HOME: HomePage(dependencies, dead_letters, savings, reports),
         "/dashboard/money": HomeFigures(dependencies, dead_letters, savings),
@@ -81,9 +86,9 @@ def dashboard_routes(dependencies: Dependencies, sessions: Sessions, rejections:
         f"{TOKENS_PATH}/{{token_id:uuid}}": TokenPage(dependencies),
         DELIVERIES_PATH: DeliveriesPage(dependencies),
         JOBS_PATH: JobsPage(dependencies, searches),
-        f"{JOBS_PATH}/bulk": BulkAction(dependencies, searches),
+        f"{JOBS_PATH}/bulk": BulkAction(dependencies, searches, retry_quotes),
         "/dashboard/upload": UploadPage(dependencies),
-        **job_routes(dependencies),
+        **job_routes(dependencies, retry_quotes),
         "/dashboard/service": ServicePage(dependencies),
         "/dashboard/dead-letters": DeadLettersPage(dependencies, dead_letters),
         "/dashboard/webhooks": WebhooksPage(dependencies, rejections),

@@ -35,7 +35,7 @@ def check_completed(job: Job, now: datetime, zone: ZoneInfo) -> None:
         raise Problem(410, "document_deleted", "The document was deleted while it was being parsed.")
     if job.state != JobState.COMPLETED:
         reason = job.reason or "failed"
-        message = (job.message or reason).replace(", set split", "")  # These routes have no such option.
+        message = (job.message or reason).replace(" or set split", "")  # These routes have no such option.
         status = _status(job, reason)
         for_chat = budget_message(job, now, zone) if status == 402 else _describe_failure(job, status, reason)
         raise Problem(status, reason, f"{message.rstrip('.')}. (Job {job.job_id})", members={CHAT_MESSAGE: for_chat})

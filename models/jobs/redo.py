@@ -75,6 +75,25 @@ class RedoSelection:
 ALL_RESULTS: Final = RedoSelection()
 
 
+@dataclass(frozen=True)
+class RetryPlan:
+    """What a retry does.
+
+    Attributes:
+        last: the document's latest job.
+        pages: those to parse; none stands for the whole document.
+        is_repeat: `last` already is the retry, so no job is created.
+        fetches_source: the stored file would fail again, but its source may have been corrected.
+    """
+
+    last: Job
+    tier: str
+    mode: JobMode
+    pages: PageSet
+    is_repeat: bool = False
+    fetches_source: bool = False
+
+
 def find_fallback_jobs(limit: int, selection: RedoSelection = ALL_RESULTS, *, after: Job | None = None) -> list[Job]:
     """Completed jobs with `mock` pages that may be uploaded and have not been re-parsed, oldest first.
 
@@ -193,34 +212,21 @@ def create_retry(
             raise RequestConflict(
                 "The document was deleted. Submit it again with a new document_id.", reason="document_deleted"
             )
-        check_retryable(get_job(job.job_id), flags)  # It may have been replaced meanwhile.
-        last = latest_job(job.document_id) or job
-        if flags.upload_local and last.mode is Mode.MOCK:
-            job = last  # A later local job is not the retry that this request asks for.
-            check_retryable(job, flags)
-        if last.job_id != job.job_id and (only_once or last.state not in WITHOUT_RESULT):
-            _check_same_tier(last, tier)
+        current = get_job(job.job_id)  # It may have been replaced meanwhile.
+        plan = plan_retry(current, tier=tier, only_once=only_once, flags=flags, settings=settings)
+        last = plan.last
+        if plan.is_repeat:
             record_repeat(last, caller, now)
             return get_job(last.job_id)
-        _check_no_open_attempt(last)
         why = f"retry of job {last.job_id}"
-        mode = mode_for_retry(job, last, flags, mode_of_process(settings))
-        pages = retryable_pages(last)
-        if flags.upload_local and _has_pages_to_upload(last):
-            pages = redoable_pages(last)
-        if tier is not None and tier != last.tier:
-            check_options(tier, last.options)
-            why = f"{why}, on {tier} instead of {last.tier}"
-            if not _has_kept_pages(last):
-                pages = PageSet()  # Routing starts again, because it depends on the tier.
-        elif last.reason in FAILURES_BEFORE_PARSING and last.document.source and not _has_kept_pages(last):
-            # The stored file would fail again, but the source may have been corrected.
+        if plan.tier != last.tier:
+            why = f"{why}, on {plan.tier} instead of {last.tier}"
+        if plan.fetches_source:
             expect_new_file(last.document)
-            pages = PageSet()
         retry = _resubmit(
             last,
-            mode,
-            pages,
+            plan.mode,
+            plan.pages,
             last=last,
             initiator=initiator,
             token=token,
@@ -232,6 +238,33 @@ def create_retry(
         )
         add_webhooks(retry, webhooks_of(last.job_id), now, deliver=deliver)
         return get_job(retry.job_id)
+
+
+def plan_retry(
+    job: Job, *, tier: str | None, only_once: bool, flags: LocalFlags, settings: Settings | None
+) -> RetryPlan:
+    """Decide what `create_retry` does with the same arguments, without changing anything. Raises as that does."""
+    check_retryable(job, flags)
+    last = latest_job(job.document_id) or job
+    if flags.upload_local and last.mode is Mode.MOCK:
+        job = last  # A later local job is not the retry that this request asks for.
+        check_retryable(job, flags)
+    if last.job_id != job.job_id and (only_once or last.state not in WITHOUT_RESULT):
+        _check_same_tier(last, tier)
+        return RetryPlan(last, last.tier, JobMode(last.mode, last.is_kept_local), PageSet(), is_repeat=True)
+    _check_no_open_attempt(last)
+    mode = mode_for_retry(job, last, flags, mode_of_process(settings))
+    pages = retryable_pages(last)
+    if flags.upload_local and _has_pages_to_upload(last):
+        pages = redoable_pages(last)
+    if tier is not None and tier != last.tier:
+        check_options(tier, last.options)
+        if not _has_kept_pages(last):
+            pages = PageSet()  # Routing starts again, because it depends on the tier.
+        return RetryPlan(last, tier, mode, pages)
+    if last.reason in FAILURES_BEFORE_PARSING and last.document.source and not _has_kept_pages(last):
+        return RetryPlan(last, last.tier, mode, PageSet(), fetches_source=True)
+    return RetryPlan(last, last.tier, mode, pages)
 
 
 def check_retryable(job: Job, flags: LocalFlags = NO_FLAGS) -> None:
@@ -278,7 +311,8 @@ def _has_kept_pages(job: Job) -> bool:
 def _check_no_open_attempt(job: Job) -> None:
     if active_attempt(job.job_id) is not None:
         raise RequestConflict(
-            "The job's last attempt is still open at the provider, so a retry could be billed twice. Try again later.",
+            "LlamaParse has not yet confirmed that the job's last attempt has ended, so a retry could be billed twice. "
+            "Try again in a minute.",
             reason="attempt_open",
         )
 

@@ -134,7 +134,7 @@ def _staged(store: Store, job_id: UUID, cut: _Cut, warnings: tuple[str, ...]) ->
 
 def _choose(whole: Side, wanted: PageSet, options: Mapping[str, Any], same_selection: bool) -> _Cut:
     if absent := wanted - whole.numbers:
-        raise CannotCut(f"The result lacks pages {absent.describe()}.")
+        raise CannotCut(f"The result lacks {absent.describe_with_noun()}.")
     side = Side(whole.archive, [page for page in whole.pages if page.page_number in wanted])
     if whole.archive is None or wanted == whole.numbers:
         return _Cut(side)

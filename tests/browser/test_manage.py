@@ -10,7 +10,9 @@ import pytest
 from playwright.sync_api import expect
 
 from domain.reach import Reach
+from domain.settings import Mode
 from gateway.dashboard.frame import NOTICES
+from models.admin.runtime_settings import configure_mode
 from models.admin.tokens import TokenScope, find_bearer
 from models.jobs.listing import JobFilter, list_jobs
 from models.tables import Job
@@ -116,6 +118,7 @@ def test_failed_delivery_is_resent(visit: Visit) -> None:
 
 @BOTH_WAYS
 def test_selected_jobs_are_retried_once_and_cancelled(visit: Visit) -> None:
+    configure_mode(Mode.REAL, now=NOON)
     for name in ("a.pdf", "b.pdf", "c.pdf"):
         failed_job(tenant="acme", filename=name, tier="agentic")
     page = visit.log_in(TokenScope.SUBMIT, "acme")

@@ -106,6 +106,7 @@ def test_job_can_be_cancelled_and_retried(visit: Visit) -> None:
     expect(page.get_by_role("status").first).to_have_text(NOTICES["cancelled"])
     assert get_job(job.job_id).state == JobState.CANCELLED
     user.press(page.get_by_role("button", name="Retry"))
+    user.press(page.get_by_role("button", name="Retry locally"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["retried"])
     assert page.url.partition("?")[0] != f"{visit.gateway.url}/dashboard/jobs/{job.job_id}"
 

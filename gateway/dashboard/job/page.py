@@ -14,6 +14,7 @@ import falcon.asgi
 
 from domain.errors import ResultLost
 from domain.job.coverage import has_readable_result, parsed_at_of, remaining_pages, retryable_pages, shows_result
+from domain.job.fallback import is_fallback
 from domain.job.local_kinds import has_local_kind
 from domain.job.local_only import has_local_only_tag
 from domain.job.states import FINAL, JobState
@@ -31,12 +32,12 @@ from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_or_deleted_job
-from gateway.http.loose_fields import query_fields
 from gateway.http.threads import run_in
 from gateway.resource import requires
-from gateway.v1.documents.actions import JobCancel, JobRetry
+from gateway.v1.documents.actions import JobCancel
 from models.admin.tokens import TokenScope
 from models.jobs.queue_position import estimate_start
+from models.jobs.records import latest_job
 from models.jobs.redo import WITHOUT_RESULT, job_with_result
 from models.jobs.visibility import without_hidden_jobs
 from models.money.job_savings import saved_by_job
@@ -109,6 +110,11 @@ class JobPage(Page):
         is_own = viewer.bearer.user_id in (None, job.document.user_id)
         has_gaps = state is JobState.COMPLETED and source.job_id == job.job_id and bool(retryable_pages(job))
         parsed_at = parsed_at_of(source) if source.copied_pages and shows_result(source) else None
+        last = latest_job(job.document_id) or job
+        may_resubmit = may_change and is_own and last.job_id == job.job_id and job.reason not in REFUSED_SUBMISSIONS
+        may_retry = may_resubmit and (state in WITHOUT_RESULT or has_gaps)
+        is_never_uploaded = has_local_only_tag(job.tags) or has_local_kind(job)
+        has_fallback = state is JobState.COMPLETED and is_fallback(job)
         saving = saved_by_job([job], viewer.reach)[job.job_id]
         return {
             "story": [
@@ -134,12 +140,9 @@ class JobPage(Page):
             "starts": None if position.starts_at is None else formatter.time(position.starts_at),
             "may_delete": may_change and is_own,
             "may_cancel": may_change and is_own and state not in FINAL,
-            "may_upload": job.is_kept_local and not has_local_only_tag(job.tags) and not has_local_kind(job),
-            "may_retry": may_change
-            and is_own
-            and (state in WITHOUT_RESULT or has_gaps)
-            and job.replaced_by is None
-            and job.reason not in REFUSED_SUBMISSIONS,
+            "may_retry": may_retry,
+            "may_upload": not is_never_uploaded and (may_retry if job.is_kept_local else may_resubmit and has_fallback),
+            "retry_id": last.job_id if last.redoes and last.job_id != source.job_id else None,
         }
 
 
@@ -155,14 +158,3 @@ class CancelJobAction(Page):
         await read_form(req, current_session(req))
         await run_in(self._pool, JobCancel(self._dependencies).cancel, job_id, bearer_of(req))
         redirect(resp, f"{JOBS_PATH}/{job_id}?done=cancelled")
-
-
-class RetryJobAction(Page):
-    """``POST /dashboard/jobs/{job_id}/retry``."""
-
-    @requires(TokenScope.SUBMIT)
-    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
-        form = await read_form(req, current_session(req))
-        fields = [*query_fields(req), *form.items()]
-        job = await JobRetry(self._dependencies).retry(job_id, bearer_of(req), fields=fields)
-        redirect(resp, f"{JOBS_PATH}/{job.job_id}?done=retried")

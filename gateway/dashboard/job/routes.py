@@ -4,22 +4,24 @@ from __future__ import annotations
 
 from gateway.dashboard.job.delete import DeleteDocumentPage
 from gateway.dashboard.job.files import JobOriginal, JobPreview
-from gateway.dashboard.job.page import CancelJobAction, JobPage, RetryJobAction
+from gateway.dashboard.job.page import CancelJobAction, JobPage
 from gateway.dashboard.job.renderer import Renderer
+from gateway.dashboard.job.retry import RetryJobPage
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dependencies import Dependencies
 from gateway.resource import Resource
+from gateway.v1.documents.retry_quote import RetryQuotes
 from gateway.v1.results.artifacts import ArtifactContent
 from gateway.v1.results.resource import Result
 
 
-def job_routes(dependencies: Dependencies) -> dict[str, Resource]:
+def job_routes(dependencies: Dependencies, quotes: RetryQuotes) -> dict[str, Resource]:
     job = JOBS_PATH + "/{job_id:uuid}"
     renderer = Renderer()
     return {
         job: JobPage(dependencies, renderer),
         job + "/cancel": CancelJobAction(dependencies),
-        job + "/retry": RetryJobAction(dependencies),
+        job + "/retry": RetryJobPage(dependencies, quotes),
         job + "/delete": DeleteDocumentPage(dependencies),
         job + "/result": Result(dependencies),
         job + "/artifacts/{name}": ArtifactContent(dependencies),

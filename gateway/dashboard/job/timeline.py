@@ -10,6 +10,7 @@ from typing import Final
 from uuid import UUID
 
 from domain.config.servers import redact_query
+from domain.job.transitions import CANCELLED_BY
 from domain.money.budgets import parse_budget_key
 from domain.ratelimit.policy import CallOutcome, EndpointGroup
 from domain.wire.messages import ACTORS
@@ -99,7 +100,9 @@ def _history_entries(job_id: UUID, attempts: Sequence[Attempt]) -> Iterator[Time
         change = " → ".join(words(state, kind) for state in (step.before, step.after) if state is not None)
         if step.attempt_id is not None:
             change = f"Attempt {numbers.get(step.attempt_id, '?')}, {change}"
-        yield TimelineEntry(step.at, "step", f"{change}: {step.why}", step.initiator)
+        if step.why != f"{CANCELLED_BY}{step.initiator}":  # The state and the initiator already say that.
+            change = f"{change}: {step.why}"
+        yield TimelineEntry(step.at, "step", change, step.initiator)
 
 
 def _call_entries(job_id: UUID) -> Iterator[TimelineEntry]:

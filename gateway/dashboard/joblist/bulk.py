@@ -4,26 +4,24 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 from typing import Any, Final
 from uuid import UUID
 
 import falcon.asgi
 
-from domain.errors import RequestConflict, RequestRejected
+from domain.errors import RequestConflict
 from domain.job.coverage import retryable_pages
 from domain.job.local_version import has_outdated_pages
 from domain.job.price_fields import refuse_ignored
 from domain.job.states import FINAL, JobState
-from domain.money.page_limits import PagePlan, replan_again
-from domain.money.prices import Prices
-from domain.money.upper_bounds import covers_job
 from gateway.dashboard.fields import parse_choice
 from gateway.dashboard.frame import Page
 from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
+from gateway.dashboard.joblist.retries import ALREADY_RETRIED, Candidate, review_context
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
-from gateway.dashboard.money import Amount, Formatter, Viewer
+from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -33,9 +31,9 @@ from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.resource import requires
 from gateway.v1.documents.actions import JobCancel, JobRetry
+from gateway.v1.documents.retry_quote import RetryQuote, RetryQuotes
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.listing import list_jobs
-from models.jobs.records import latest_job
 from models.jobs.redo import WITHOUT_RESULT, check_retryable
 from models.tables import Job
 
@@ -44,6 +42,10 @@ MAX_JOBS: Final = 500
 MAX_OTHER_FIELDS: Final = 10
 JOB_FIELD: Final = "job-"
 """A selected job is a field named with this prefix and the job's id."""
+LOCAL: Final = "local"
+"""That field's value if the review said that the job is retried in local mode."""
+MAX_COUNTING_S: Final = 5.0
+"""After this long, a review reads no more files to price the jobs that were never counted."""
 
 
 class Action(StrEnum):
@@ -59,89 +61,85 @@ ELIGIBLE: Final[Mapping[Action, frozenset[JobState]]] = {
 }
 
 
-@dataclass(frozen=True)
-class Candidate:
-    """A job that the action applies to. `cost` is the most that a retry reserves; None if that is not known."""
-
-    job: Job
-    cost: Amount | None
-
-
 class BulkAction(Page):
     """``POST /dashboard/jobs/bulk``."""
 
-    def __init__(self, dependencies: Dependencies, searches: asyncio.Semaphore) -> None:
+    def __init__(self, dependencies: Dependencies, searches: asyncio.Semaphore, quotes: RetryQuotes) -> None:
         super().__init__(dependencies)
         self._cancel = JobCancel(dependencies)
         self._retry = JobRetry(dependencies)
         self._searches = searches
+        self._quotes = quotes
 
     @requires(TokenScope.SUBMIT)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Show the review. Once it is confirmed, act on exactly the jobs that it listed."""
         fields = await read_form(req, current_session(req), max_fields=MAX_JOBS + MAX_OTHER_FIELDS)
-        action, job_ids = parse_choice("The action", fields.get("do", ""), Action), _selected(fields)
+        action, selected = parse_choice("The action", fields.get("do", ""), Action), _selected(fields)
+        bearer = bearer_of(req)
         if action is Action.RETRY:
-            advice = "A bulk retry repeats each job as it was. To change that, use 'parsegate jobs retry'."
+            advice = "A bulk retry repeats each job as it was. For another tier, retry it from its own page."
             refuse_ignored([*query_fields(req), *fields.items()], {}, advice)
         search = {name: fields.get(name, "") for name in PARAMETERS}
         if "confirmed" in fields:
-            outcomes = [await self._act(action, job_id, bearer_of(req)) for job_id in job_ids]
+            outcomes = [await self._act(action, job_id, bearer, value) for job_id, value in selected.items()]
             verb = "retried" if action is Action.RETRY else "cancelled"
             context = {"outcomes": outcomes, "noun": "job", "verb": verb, "filters": search}
             await self._render_page(req, resp, "joblist/outcomes.html", lambda *_: context)
             return
+        async with self._searches:
+            found = list(selected)
+            if "all" in fields:
+                found = await run_in(self._pool, self._find_matches, action, search, bearer)
+            jobs, skipped = await run_in(self._pool, _find_eligible, action, found[:MAX_JOBS], bearer)
+            quotes, refused = await self._quote(jobs if action is Action.RETRY else [], bearer)
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-            found = _matches(action, search, viewer, formatter) if "all" in fields else job_ids
-            review = self._review(action, found[:MAX_JOBS], viewer.bearer, formatter)
-            return {**review, "action": action, "filters": search, "has_more": len(found) > MAX_JOBS}
+            review = review_context(quotes, formatter)
+            if action is Action.CANCEL:
+                review["candidates"] = [Candidate(job, job.tier) for job in jobs]
+            has_more = len(found) > MAX_JOBS
+            return {**review, "skipped": skipped + refused, "action": action, "filters": search, "has_more": has_more}
 
-        async with self._searches:
-            await self._render_page(req, resp, "joblist/review.html", load)
+        await self._render_page(req, resp, "joblist/review.html", load)
 
-    def _review(self, action: Action, job_ids: Sequence[UUID], bearer: Bearer, formatter: Formatter) -> dict[str, Any]:
-        prices = self._settings.prices_at(formatter.now)
-        candidates, skipped, total = [], [], 0
-        is_upper_bound = True
-        for job_id in job_ids:
-            job = None
+    def _find_matches(self, action: Action, search: Mapping[str, str], bearer: Bearer) -> list[UUID]:
+        return _matches(action, search, Viewer(bearer), Formatter.at(self._clock(), self._settings))
+
+    async def _quote(self, jobs: Sequence[Job], bearer: Bearer) -> tuple[list[RetryQuote], list[ActionResult]]:
+        """Price each job's retry, or say why there can be none."""
+        quotes, refused = [], []
+        counting_ends = self._dependencies.monotonic() + MAX_COUNTING_S
+        for job in jobs:
+            may_count = self._dependencies.monotonic() < counting_ends
             try:
-                job = changeable_job(job_id, bearer)
-                _check_eligible(action, job)
+                quote = await self._quotes.quote(job.job_id, bearer, only_once=True, may_count=may_count)
             except ITEM_ERRORS as error:
-                skipped.append(_failure(job_id, job, error))
+                refused.append(_failure(job.job_id, job, error))
                 continue
-            plan = _retry_plan(job, prices) if action is Action.RETRY else None
-            cost = None if plan is None else plan.amount(plan.wanted)
-            if plan is not None and not covers_job(job, plan.wanted, retryable_pages(job)):
-                is_upper_bound = False
-            candidates.append(Candidate(job, None if cost is None else formatter.amount(cost)))
-            total += cost or 0
-        return {
-            "candidates": candidates,
-            "skipped": skipped,
-            "total": formatter.amount(total),
-            "is_upper_bound": is_upper_bound,
-            "rate": prices.rate,
-        }
+            if quote.plan.is_repeat:
+                refused.append(ActionResult(job.document.filename, quote.plan.last.job_id, ALREADY_RETRIED))
+            else:
+                quotes.append(quote)
+        return quotes, refused
 
-    async def _act(self, action: Action, job_id: UUID, bearer: Bearer) -> ActionResult:
+    async def _act(self, action: Action, job_id: UUID, bearer: Bearer, value: str) -> ActionResult:
         job, pool = None, self._pool
         try:
             job = await run_in(pool, changeable_job, job_id, bearer)
-            if action is Action.RETRY:
-                result = await self._retry.retry(job_id, bearer, only_once=True)
-            else:
-                result = await run_in(pool, self._cancel.cancel, job_id, bearer)
+            if action is Action.CANCEL:
+                await run_in(pool, self._cancel.cancel, job_id, bearer)
+                return ActionResult(job.document.filename, job_id)
+            fields = [("only_if_local", value == LOCAL)]
+            retry, is_repeat = await self._retry.retry(job_id, bearer, fields=fields, only_once=True)
         except ITEM_ERRORS as error:
             return _failure(job_id, job, error)
-        return ActionResult(job.document.filename, result.job_id)
+        return ActionResult(job.document.filename, retry.job_id, ALREADY_RETRIED if is_repeat else None)
 
 
-def _selected(fields: Mapping[str, str]) -> list[UUID]:
+def _selected(fields: Mapping[str, str]) -> dict[UUID, str]:
     try:
-        return [UUID(name.removeprefix(JOB_FIELD)) for name in fields if name.startswith(JOB_FIELD)]
+        return {UUID(name.removeprefix(JOB_FIELD)): fields[name] for name in fields if name.startswith(JOB_FIELD)}
     except ValueError:
         raise Problem(400, "malformed_form", "The form data is invalid. Reload the page and try again.") from None
 
@@ -154,6 +152,21 @@ def _matches(action: Action, search: Mapping[str, str], viewer: Viewer, formatte
     return [job.job_id for job in list_jobs(filters, MAX_JOBS + 1)]
 
 
+def _find_eligible(action: Action, job_ids: Sequence[UUID], bearer: Bearer) -> tuple[list[Job], list[ActionResult]]:
+    """Return the jobs that the action applies to, and why it skips each of the others."""
+    jobs, skipped = [], []
+    for job_id in job_ids:
+        job = None
+        try:
+            job = changeable_job(job_id, bearer)
+            _check_eligible(action, job)
+        except ITEM_ERRORS as error:
+            skipped.append(_failure(job_id, job, error))
+        else:
+            jobs.append(job)
+    return jobs, skipped
+
+
 def _check_eligible(action: Action, job: Job) -> None:
     if action is Action.CANCEL:
         if job.state in FINAL:
@@ -163,19 +176,7 @@ def _check_eligible(action: Action, job: Job) -> None:
     # It was probably selected along with the failed jobs, and the retry of a fallback would upload it.
     is_whole_and_current = job.state == JobState.COMPLETED and not retryable_pages(job) and not has_outdated_pages(job)
     if is_whole_and_current:
-        raise RequestConflict("The job already has a result. To replace it, use 'parsegate jobs retry'.")
-    if (latest_job(job.document_id) or job).job_id != job.job_id:
-        raise RequestConflict("The job was already retried.")
-
-
-def _retry_plan(job: Job, prices: Prices) -> PagePlan | None:
-    """Return the page limits and price of a retry, or None if the document was never counted and priced."""
-    if job.pages is None:
-        return None
-    try:
-        return replan_again(job, retryable_pages(job), prices)
-    except RequestRejected:
-        return None
+        raise RequestConflict("The job already has a result.")
 
 
 def _failure(job_id: UUID, job: Job | None, error: Any) -> ActionResult:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import asdict
-from typing import Final
+from typing import Final, NamedTuple
 from uuid import UUID
 
 import falcon.asgi
@@ -62,6 +62,14 @@ class RetryResponse(SubmissionResponse):
 
     redoes: Id = Field(description="The earlier job that this one repeats.")
     is_kept_local: bool = Field(default=False, description="True if it stays local, because local mode was chosen.")
+    is_repeat: bool = Field(default=False, description="True if the job was already retried, so nothing was created.")
+
+
+class Retried(NamedTuple):
+    """A retry's job. With `is_repeat`, an earlier request created it."""
+
+    job: Job
+    is_repeat: bool
 
 
 class JobCancel(Resource):
@@ -130,7 +138,7 @@ class JobRetry(Resource):
 
         Creates a new job for a document whose job ended without a result, or with failed or missing pages. It pays only
         for the pages that the document lacks, on `tier` if that is given. Repeating the request returns the same
-        new job.
+        new job, with `is_repeat`. `POST /v1/documents/{job_id}/quote-retry` returns the price first.
 
         It also renews a result whose `local_version` is earlier than the server's. A result of local mode is renewed
         locally. If local mode was chosen for the document, only a retry with `upload_local` uploads it.
@@ -141,7 +149,7 @@ class JobRetry(Resource):
             RequestRejected: 422, the tier is invalid, or another field would change the price.
         """
         fields = await read_loose_fields(req)
-        job = await self.retry(job_id, bearer_of(req), fields=fields, request_id=correlation_id(req))
+        job, is_repeat = await self.retry(job_id, bearer_of(req), fields=fields, request_id=correlation_id(req))
         resp.status = falcon.HTTP_202
         resp.location = url("/v1/documents", job.job_id)
         resp.media = RetryResponse(
@@ -150,6 +158,7 @@ class JobRetry(Resource):
             state=job.state,
             redoes=job_id,
             is_kept_local=job.is_kept_local,
+            is_repeat=is_repeat,
         )
 
     async def retry(
@@ -160,17 +169,17 @@ class JobRetry(Resource):
         fields: Fields = (),
         only_once: bool = False,
         request_id: str | None = None,
-    ) -> Job:
+    ) -> Retried:
         """Create and enqueue the new job.
 
         `fields` are the request's, and `request_id` is its correlation id. For `only_once`, see `create_retry`.
         """
         delivery_ids: list[UUID] = []
-        job = await run_in(
+        retried = await run_in(
             self._pool, self._create_retry, job_id, bearer, fields, only_once, request_id, delivery_ids.append
         )
-        await self._dependencies.enqueue_job(first_step(job), job, delivery_ids=delivery_ids)
-        return job
+        await self._dependencies.enqueue_job(first_step(retried.job), retried.job, delivery_ids=delivery_ids)
+        return retried
 
     def _create_retry(
         self,
@@ -180,23 +189,16 @@ class JobRetry(Resource):
         only_once: bool,
         request_id: str | None,
         deliver: Callable[[UUID], None],
-    ) -> Job:
+    ) -> Retried:
         job = changeable_job(job_id, bearer)
         now = self._clock()
-        tier = _requested_tier(fields)
-        flags = _requested_flags(fields)
         last = latest_job(job.document_id) or job
-        terms = price_terms(
-            tier=tier or last.tier, options=last.options, split=last.split, routing=last.routing, mode=last.mode
-        )
-        terms |= {"source": last.document.source, "source_url": last.document.source, "tags": last.tags}
-        terms |= {"documents_only": last.documents_only, **asdict(flags)}
-        refuse_ignored(fields, terms, ONLY_THE_TIER)
+        tier, flags = read_retry_fields(fields, last)
         due_at = now + FIRST_CHECK_DELAY
         caller = caller_of(request_id)
         if request_id == str(job.correlation_id):
             caller = Caller.OTHER  # A command chooses a new id. Another program may pass on the job's.
-        return create_retry(
+        retry = create_retry(
             job,
             initiator=bearer.name,
             token=bearer.name,
@@ -209,6 +211,24 @@ class JobRetry(Resource):
             flags=flags,
             settings=self._settings,
         )
+        return Retried(retry, is_repeat=retry.job_id == last.job_id)
+
+
+def read_retry_fields(fields: Fields, last: Job) -> tuple[str | None, LocalFlags]:
+    """Read a retry's tier and flags. `last` is the document's latest job.
+
+    Raises:
+        RequestRejected: they are invalid, or another field would change the price.
+    """
+    tier = _requested_tier(fields)
+    flags = _requested_flags(fields)
+    terms = price_terms(
+        tier=tier or last.tier, options=last.options, split=last.split, routing=last.routing, mode=last.mode
+    )
+    terms |= {"source": last.document.source, "source_url": last.document.source, "tags": last.tags}
+    terms |= {"documents_only": last.documents_only, **asdict(flags)}
+    refuse_ignored(fields, terms, ONLY_THE_TIER)
+    return tier, flags
 
 
 def _requested_flags(given: Fields) -> LocalFlags:

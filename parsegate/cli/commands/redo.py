@@ -8,6 +8,7 @@ from typing import Any, Final
 import click
 
 from domain.errors import BadSetting
+from domain.money.upper_bounds import MAY_BE_SENT_AGAIN
 from domain.settings import read_settings
 from parsegate.cli.commands.parameters import Choice, confirm
 from parsegate.cli.connection import call, connect
@@ -112,6 +113,7 @@ def _print_quote(response: Mapping[str, Any]) -> None:
         f"{pluralize(response['credits'], 'credit')} "
         f"({format_dollars(response['usd'])}). {caveat}{fits}{more} {rate_note(response)}"
     )
+    click.echo(MAY_BE_SENT_AGAIN)
 
 
 def _print_files(files: Sequence[Mapping[str, Any]]) -> None:

@@ -9,7 +9,7 @@ from typing import Any, Final
 import click
 
 from domain.money.pricing import TIERS
-from domain.settings import read_settings
+from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice, confirm
 from parsegate.cli.connection import call, connect
 from parsegate.cli.formatting import format_dollars, pluralize
@@ -21,6 +21,8 @@ from parsegate_client import Client, Conflict, InvalidRequest, NotFound, Permiss
 PAGE_SIZE: Final = 1000
 REFUSALS: Final = (Conflict, InvalidRequest, NotFound, PermissionDenied)
 """Errors about one job. Any other error would also stop the next job."""
+
+Json = Mapping[str, Any]
 
 
 @click.command("retry")
@@ -36,7 +38,7 @@ REFUSALS: Final = (Conflict, InvalidRequest, NotFound, PermissionDenied)
 @click.option("--tenant", help="With --state: only this tenant's jobs. An admin token retries all tenants' jobs.")
 @click.option("--tier", type=Choice(list(TIERS)), help="Parse on this tier instead of the job's own.")
 @upload_local_option
-@click.option("--dry-run", is_flag=True, help="With --state: show the cost without retrying.")
+@click.option("--dry-run", is_flag=True, help="Show what would be uploaded, and the cost, without retrying.")
 @click.option("--yes", is_flag=True, help="Skip the confirmation that --state asks for on a terminal.")
 @json_option
 def retry_jobs(
@@ -62,28 +64,29 @@ def retry_jobs(
     """
     if bool(job_ids) == bool(states):
         raise click.UsageError("Give either job ids or --state.")
-    if job_ids and (since is not None or tenant is not None or dry_run):
-        raise click.UsageError("--since, --tenant and --dry-run need --state.")
+    if job_ids and (since is not None or tenant is not None):
+        raise click.UsageError("--since and --tenant need --state.")
     if upload_local and not job_ids:
         raise click.UsageError("--upload-local needs job ids.")
     body = _request_body(tier, upload_local=upload_local)
     with connect() as client:
         read_status(client)
-        if job_ids:
-            selected = resolve_job_ids(client, job_ids)
-        else:
-            estimates = _find_unretried(client, states, since, tenant, tier, is_local="keep_local" in body)
-            click.echo(_describe_cost(client, list(estimates.values())), err=True)
-            selected = list(estimates)
+        selected = resolve_job_ids(client, job_ids) if job_ids else _find_unretried(client, states, since, tenant)
+        bodies: dict[str, Json] = dict.fromkeys(selected, body)
+        is_all_accepted = True
+        if states or dry_run:
+            quotes, is_all_accepted = _quote_all(client, selected, body)
+            _print_review(quotes)
             if dry_run:
                 if as_json:
-                    print_json(selected)
-                elif selected:
-                    click.echo("\n".join(selected))
+                    print_json(list(quotes))
+                elif quotes:
+                    click.echo("\n".join(quotes))
                 return
-            if selected and not yes and sys.stdin.isatty() and not confirm("Retry?"):
+            if quotes and not yes and sys.stdin.isatty() and not confirm("Retry?"):
                 raise click.Abort
-        if not _retry_all(client, selected, body, as_json):
+            bodies = {job_id: _as_quoted(body, quote) for job_id, quote in quotes.items()}
+        if not _retry_all(client, bodies, as_json) or not is_all_accepted:
             sys.exit(1)
 
 
@@ -96,54 +99,93 @@ def _request_body(tier: str | None, *, upload_local: bool) -> dict[str, Any]:
     return body
 
 
-def _find_unretried(
-    client: Client, states: Sequence[str], since: str | None, tenant: str | None, tier: str | None, *, is_local: bool
-) -> dict[str, float | None]:
-    """Return the estimated credits by job id, oldest first. The list is complete before any retry can join it."""
+def _find_unretried(client: Client, states: Sequence[str], since: str | None, tenant: str | None) -> list[str]:
+    """Return the job ids, oldest first. The list is complete before any retry can join it."""
     jobs = client.jobs(state=states, latest=True, since=since, tenant=tenant, limit=PAGE_SIZE)
-    estimates = []
-    for job in jobs:
-        # The estimate of a job that runs in ranges is that of one range.
-        is_known = not job.split and not job.remaining_pages and tier in (None, job.tier)
-        estimate = job.estimate_credits if is_known else None
-        estimates.append((job.job_id, 0.0 if is_local or job.is_kept_local else estimate))
-    return dict(reversed(estimates))
+    return [job.job_id for job in jobs][::-1]
 
 
-def _describe_cost(client: Client, estimates: Sequence[float | None]) -> str:
-    if not estimates:
+def _quote_all(client: Client, job_ids: Sequence[str], body: Json) -> tuple[dict[str, Json], bool]:
+    """Return the quote of each job that needs a retry, and whether none was refused. The others are reported."""
+    quotes: dict[str, Json] = {}
+    is_all_accepted = True
+    for job_id in job_ids:
+        try:
+            quote = call(client, "POST", f"/v1/documents/{job_id}/quote-retry", json=body or None)
+        except REFUSALS as error:
+            click.echo(f"parsegate: {job_id}: {error}", err=True)
+            is_all_accepted = False
+            continue
+        if quote["retried_as"] is None:
+            quotes[job_id] = quote
+        else:
+            _report_repeat(job_id, quote["retried_as"])
+    return quotes, is_all_accepted
+
+
+def _report_repeat(job_id: str, retry_id: str) -> None:
+    click.echo(f"Job {job_id} was already retried, as job {retry_id}. Nothing was submitted for it.", err=True)
+
+
+def _print_review(quotes: Mapping[str, Json]) -> None:
+    from parsegate.cli.tables import printable
+
+    uploads = {job_id: quote for job_id, quote in quotes.items() if quote["is_uploaded"]}
+    if uploads:
+        click.echo("To be uploaded to LlamaParse:", err=True)
+    for job_id, quote in uploads.items():
+        price = "price not known" if quote["credits"] is None else pluralize(quote["credits"], "credit")
+        click.echo(printable(f"  {quote['filename']} (job {job_id}, {price})"), err=True)
+    click.echo(_describe_cost(len(quotes), list(uploads.values())), err=True)
+
+
+def _describe_cost(jobs: int, uploads: Sequence[Json]) -> str:
+    if not jobs:
         return "No jobs to retry."
-    priced = [estimate for estimate in estimates if estimate is not None]
-    sentences = [f"{pluralize(len(estimates), 'job')} to retry."]
+    sentences = [f"{pluralize(jobs, 'job')} to retry."]
+    if local := jobs - len(uploads):
+        sentences.append(f"{pluralize(local, 'document')} will be parsed locally, for free.")
+    if not uploads:
+        return " ".join([*sentences, "Nothing will be uploaded."])
+    priced = [quote for quote in uploads if quote["credits"] is not None]
     if priced:
-        total, sample = round(sum(priced), 3), client.quote(pages=1)
-        dollars = f" ({format_dollars(total * sample.usd / sample.credits)})" if sample.credits else ""
-        sentences.append(f"This may cost about {pluralize(total, 'credit')}{dollars}.")
-    if unpriced := len(estimates) - len(priced):
+        credits = round(sum(quote["credits"] for quote in priced), 3)
+        dollars = format_dollars(sum(quote["usd"] for quote in priced))
+        sentences.append(f"This may cost about {pluralize(credits, 'credit')} ({dollars}).")
+    if unpriced := len(uploads) - len(priced):
         sentences.append(f"The cost of {pluralize(unpriced, 'unpriced job')} is not known yet.")
-    return " ".join([*sentences, "Budgets apply."])
+    notes = dict.fromkeys(note for quote in uploads for note in quote["price_notes"])
+    return " ".join([*sentences, *notes, "Budgets apply."])
 
 
-def _retry_all(client: Client, job_ids: Sequence[str], body: Mapping[str, Any], as_json: bool) -> bool:
-    """Retry every job that can be retried. Return False if any was refused."""
+def _as_quoted(body: Json, quote: Json) -> Json:
+    """A retry that was shown as local must not upload if the mode changes meanwhile."""
+    return {**body, "only_if_local": True} if quote["mode"] == Mode.MOCK else body
+
+
+def _retry_all(client: Client, bodies: Mapping[str, Json], as_json: bool) -> bool:
+    """Retry every job that can be retried. `bodies` has each job's request. Return False if any was refused."""
     created: list[dict[str, Any]] = []
     try:
-        for job_id in job_ids:
+        for job_id, body in bodies.items():
             try:
-                created.append(call(client, "POST", f"/v1/documents/{job_id}/retry", json=body or None))
+                retry = call(client, "POST", f"/v1/documents/{job_id}/retry", json=body or None)
             except REFUSALS as error:
                 click.echo(f"parsegate: {job_id}: {error}", err=True)
                 continue
+            created.append(retry)
+            if retry.get("is_repeat"):
+                _report_repeat(job_id, retry["job_id"])
             if not as_json:
-                click.echo(f"{created[-1]['job_id']}  {created[-1]['state']}  retry of {job_id}")
+                click.echo(f"{retry['job_id']}  {retry['state']}  retry of {job_id}")
     finally:
         if as_json:
             print_json(created)
-    kept = sum(job.get("is_kept_local", False) for job in created)
+    kept = sum(job.get("is_kept_local", False) for job in created if not job.get("is_repeat"))
     if kept and not as_json:
         click.echo(
             f"{pluralize(kept, 'job')} will be parsed locally, because local mode was chosen. To buy a document, run "
             "'parsegate jobs retry JOB_ID --upload-local' once its job has ended.",
             err=True,
         )
-    return len(created) == len(job_ids)
+    return len(created) == len(bodies)

@@ -131,6 +131,8 @@ def test_the_retry_of_a_commands_paid_job_follows_a_later_choice_for_its_bytes(s
             site.cancel(job["job_id"])
     site.command("parse", "a.pdf", "--mode", "local")
 
+    review = site.command("jobs", "retry", "--state", "cancelled", "--state", "rejected", "--dry-run").output
+    assert ("Nothing will be uploaded" in review, "credit" in review) == (True, False)
     site.command("jobs", "retry", "--state", "cancelled", "--state", "rejected", "--yes")
 
     site.assert_nothing_was_sent()

@@ -130,13 +130,12 @@ def test_retry_by_state_skips_retried_jobs_and_continues_after_a_refusal(site):
     refused, priced, retried = (submit(site, name=f"{number}.pdf") for number in range(3))
     run(site, "jobs", "cancel", refused, priced, retried)
     Job.update(reason=MALFORMED_SUBMISSION).where(Job.job_id == refused).execute()
-    Job.update(estimate=800_000).where(Job.job_id == priced).execute()
     run(site, "jobs", "cancel", json.loads(run(site, "jobs", "retry", retried[:8], "--json").stdout)[0]["job_id"])
     last = Job.get(Job.redoes == retried).job_id
 
     planned = run(site, "jobs", "retry", "--state", "Canceled", "--dry-run")
-    assert (planned.stdout.split(), Job.select().count()) == ([refused, priced, str(last)], 4)
-    assert "800 credits ($1.00)" in planned.stderr
+    assert (planned.stdout.split(), Job.select().count()) == ([priced, str(last)], 4)
+    assert all(text in planned.stderr for text in (refused, "1.pdf", "2.pdf", "18 credits"))
     first = run(site, "jobs", "retry", "--state", "cancelled", "--json", status=1)
     assert ([job["redoes"] for job in json.loads(first.stdout)], refused in first.stderr) == ([priced, str(last)], True)
     assert run(site, "jobs", "retry", "--state", "cancelled", status=1).stdout == ""

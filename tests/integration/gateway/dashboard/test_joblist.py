@@ -10,6 +10,7 @@ import pytest
 
 from domain.errors import DocumentRefused
 from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
+from domain.money.upper_bounds import MayCostMore
 from gateway.dashboard.joblist import bulk, upload
 from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
@@ -23,6 +24,11 @@ from tests.support.money import create_job
 
 def ticked(*jobs):
     return {f"job-{job.job_id}": "on" for job in jobs}
+
+
+@pytest.fixture
+def site_settings():
+    return {"PARSEGATE_MODE": "real", "LLAMA_CLOUD_API_KEY": "llx-any"}
 
 
 def confirmation(review):
@@ -62,11 +68,11 @@ def test_review_offers_a_whole_result_only_if_it_is_outdated(site, version, is_o
     assert (heading(review) != "Nothing to retry") == is_offered
 
 
-def test_review_promises_no_maximum_for_estimated_pages(site):
+def test_review_says_that_estimated_pages_can_cost_more(site):
     job, user = failed_job(pages=4), site.log_in(TokenScope.SUBMIT)
-    assert "cost up to" in user.send("jobs/bulk", do="retry", **ticked(job)).text
+    assert MayCostMore.CONTINUES not in user.send("jobs/bulk", do="retry", **ticked(job)).text
     Job.update(pages_guessed=True).execute()
-    assert "cost up to" not in user.send("jobs/bulk", do="retry", **ticked(job)).text
+    assert MayCostMore.CONTINUES in user.send("jobs/bulk", do="retry", **ticked(job)).text
 
 
 @pytest.mark.both_databases
@@ -75,10 +81,10 @@ def test_concurrent_and_repeated_confirmations_retry_each_job_once(site):
     form = confirmation(user.send("jobs/bulk", do="retry", all="on", state="failed"))
     with ThreadPoolExecutor(3) as pool:
         answers = list(pool.map(lambda _: user.send("jobs/bulk", **form), range(3)))
-    assert {heading(answer) for answer in answers} == {"3 jobs retried"}
+    assert {answer.status_code for answer in answers} == {200}
     for job in retries():
         arrange.fail(job, DocumentRefused("Still broken."), now=NOON)
-    user.send("jobs/bulk", **form)
+    assert heading(user.send("jobs/bulk", **form)) == "0 of 3 jobs retried"
     assert sorted(job.redoes for job in retries()) == sorted(job.job_id for job in jobs)
     assert heading(user.send("jobs/bulk", do="retry", **ticked(*jobs))) == "Nothing to retry"
 

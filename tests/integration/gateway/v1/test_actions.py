@@ -41,7 +41,7 @@ def test_cancel_requires_submit_scope_and_is_idempotent(gateway: Gateway) -> Non
     body = gateway.client(TokenScope.SUBMIT).post(path).raise_for_status().json()
     assert (body["job_id"], body["state"], body["reason"]) == (job_id, "cancelled", "cancelled")
     assert "submit-" in body["message"], "names the token"
-    assert gateway.client(TokenScope.SUBMIT).post(path).json() == body
+    assert gateway.client(TokenScope.SUBMIT).post(path).json() == body | {"is_repeat": True}
     fail_job(done := submit_job())
     refused = gateway.client(TokenScope.ADMIN).post(f"/v1/documents/{done}/cancel")
     assert (refused.status_code, refused.json()["type"]) == (409, "/problems/job_has_ended")
@@ -91,6 +91,6 @@ def test_retry_returns_and_enqueues_new_job(
     assert (answer.status_code, body["redoes"], body["state"]) == (202, job_id, "received")
     assert answer.headers["location"] == f"/v1/documents/{body['job_id']}"
     assert [(one.actor_name, one.kwargs) for one in publisher.enqueued] == [(actor, {"job_id": body["job_id"]})]
-    assert gateway.client(TokenScope.SUBMIT).post(path).json() == body
+    assert gateway.client(TokenScope.SUBMIT).post(path).json() == body | {"is_repeat": True}
     shown = gateway.client(TokenScope.READ).get(answer.headers["location"]).json()
     assert shown["redoes"] == job_id

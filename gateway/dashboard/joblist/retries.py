@@ -1,0 +1,55 @@
+"""The review that comes before a retry, of one job or of many: what is uploaded, and at what price."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from domain.settings import Mode
+from gateway.dashboard.job_view import describe_message
+from gateway.dashboard.money import Amount, Formatter
+from gateway.v1.documents.retry_quote import RetryQuote
+from models.tables import Job
+
+ALREADY_RETRIED: Final = "The job was already retried, so nothing was submitted."
+
+
+@dataclass(frozen=True)
+class Candidate:
+    """A job that an action applies to. The attributes after `tier` describe a retry.
+
+    Attributes:
+        cost: None if it is not known.
+        only_if_local: the review promises local mode, so the retry must be refused if the mode changes meanwhile.
+    """
+
+    job: Job
+    tier: str
+    cost: Amount | None = None
+    is_uploaded: bool = False
+    only_if_local: bool = False
+
+    @property
+    def message(self) -> str | None:
+        return describe_message(self.job)
+
+
+def review_context(quotes: Sequence[RetryQuote], formatter: Formatter) -> dict[str, Any]:
+    """Build the variables of ``joblist/retry_cost.html``."""
+    return {
+        "candidates": [_candidate(quote, formatter) for quote in quotes],
+        "total": formatter.amount(sum(quote.amount or 0 for quote in quotes)),
+        "price_notes": list(dict.fromkeys(note for quote in quotes for note in quote.price_notes)),
+        "rate": formatter.settings.prices_at(formatter.now).rate,
+    }
+
+
+def _candidate(quote: RetryQuote, formatter: Formatter) -> Candidate:
+    return Candidate(
+        job=quote.plan.last,
+        tier=quote.plan.tier,
+        cost=None if quote.amount is None else formatter.amount(quote.amount),
+        is_uploaded=quote.is_uploaded,
+        only_if_local=quote.mode is Mode.MOCK,
+    )

@@ -1,0 +1,174 @@
+"""``POST /v1/documents/{job_id}/quote-retry``: whether a retry would upload its document, and at what price."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import asdict, dataclass
+from uuid import UUID
+
+import falcon.asgi
+from pydantic import Field
+
+from domain.errors import NotFound, RequestRejected
+from domain.job.local_kinds import has_local_kind
+from domain.job.local_only import has_local_only_tag
+from domain.job.price_fields import Fields
+from domain.job.states import JobState
+from domain.money.amounts import ZERO, Millicredits, to_credits, to_usd
+from domain.money.page_limits import replan_again
+from domain.money.prices import Prices
+from domain.money.upper_bounds import MAY_BE_SENT_AGAIN, MayCostMore, why_job_may_cost_more
+from domain.settings import Mode
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.authorization import changeable_job
+from gateway.http.loose_fields import read_loose_fields
+from gateway.http.problems import Problem
+from gateway.http.responses import Filename, Id, Number, Tier
+from gateway.http.threads import run_in
+from gateway.openapi.description import JSON, json_response
+from gateway.resource import Resource, operation, requires
+from gateway.v1.documents.actions import RetryRequest, read_retry_fields
+from gateway.v1.money.page_counts import PageCounter
+from gateway.v1.money.rate import AssumedRate
+from models.admin.runtime_settings import mode_of_process
+from models.admin.tokens import Bearer, TokenScope
+from models.jobs.local_kinds import count_for_job
+from models.jobs.records import latest_job
+from models.jobs.redo import RetryPlan, plan_retry
+from models.tables import Job
+
+
+@dataclass(frozen=True)
+class RetryQuote:
+    """What a retry would upload and cost.
+
+    Attributes:
+        mode: the one that it would run in.
+        amount: None if the document's pages cannot be counted or priced yet.
+    """
+
+    plan: RetryPlan
+    mode: Mode
+    is_uploaded: bool
+    amount: Millicredits | None = ZERO
+    may_cost_more: MayCostMore | None = None
+
+    @property
+    def price_notes(self) -> list[str]:
+        """What can add to the amount, for people."""
+        if not self.is_uploaded:
+            return []
+        return [MAY_BE_SENT_AGAIN] if self.may_cost_more is None else [MAY_BE_SENT_AGAIN, self.may_cost_more.value]
+
+
+class RetryQuoteResponse(AssumedRate):
+    """What a retry would upload and cost. Routing and reuse can make it cheaper."""
+
+    filename: Filename
+    tier: Tier
+    mode: Mode = Field(description="The mode that the new job would run in.")
+    is_uploaded: bool = Field(description="False if the document would stay local, or no job would be created.")
+    credits: Number | None = Field(description="The price, in credits. Null if the pages cannot be counted yet.")
+    usd: Number | None = Field(description="The price, in dollars.")
+    price_notes: list[str] = Field(description="What can add to the price, for people.")
+    retried_as: Id | None = Field(description="The job that already retries this one. A retry would only return it.")
+
+
+class RetryQuotes(Resource):
+    """``POST /v1/documents/{job_id}/quote-retry``."""
+
+    def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
+        super().__init__(dependencies)
+        self._counting = counting
+
+    @requires(TokenScope.READ)
+    @operation(
+        "quoteRetry",
+        {200: json_response(RetryQuoteResponse)},
+        errors=(404, 409, 410, 422),
+        body={JSON: RetryRequest},
+        is_body_required=False,
+    )
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
+        """Get the price of a retry.
+
+        Takes the same fields as the retry, and says whether it would upload the document. Nothing is created or billed.
+
+        Raises:
+            NotFound: the token cannot see such a job.
+            RequestConflict: 409, as for the retry.
+            RequestRejected: 422, as for the retry.
+        """
+        quote = await self.quote(job_id, bearer_of(req), fields=await read_loose_fields(req))
+        prices = self._settings.prices_at(await run_in(self._pool, self._clock))
+        last = quote.plan.last
+        resp.media = RetryQuoteResponse(
+            filename=last.document.filename,
+            tier=quote.plan.tier,
+            mode=quote.mode,
+            is_uploaded=quote.is_uploaded,
+            credits=None if quote.amount is None else to_credits(quote.amount),
+            usd=None if quote.amount is None else to_usd(quote.amount, prices.usd_per_credit),
+            price_notes=quote.price_notes,
+            retried_as=last.job_id if quote.plan.is_repeat else None,
+            **dict(AssumedRate.from_rate(prices.rate)),
+        )
+
+    async def quote(
+        self, job_id: UUID, bearer: Bearer, *, fields: Fields = (), only_once: bool = False, may_count: bool = True
+    ) -> RetryQuote:
+        """Price what `JobRetry.retry` would do. With `may_count`, the file of a job that was never counted is read."""
+        plan, mode = await run_in(self._pool, self._plan, job_id, bearer, fields, only_once)
+        if plan.is_repeat or mode is Mode.MOCK or has_local_only_tag(plan.last.tags):
+            return RetryQuote(plan, mode, is_uploaded=False)
+        if may_count and plan.last.pages is None:
+            await self._count(plan.last)
+        return _price(plan, mode, self._settings.prices_at(await run_in(self._pool, self._clock)))
+
+    def _plan(self, job_id: UUID, bearer: Bearer, fields: Fields, only_once: bool) -> tuple[RetryPlan, Mode]:
+        job = changeable_job(job_id, bearer)
+        tier, flags = read_retry_fields(fields, latest_job(job.document_id) or job)
+        plan = plan_retry(job, tier=tier, only_once=only_once, flags=flags, settings=self._settings)
+        return plan, plan.mode.mode or mode_of_process(self._settings).mode
+
+    async def _count(self, job: Job) -> None:
+        """Give a loaded job the count that its retry will get, if its file can be read now. It is not stored."""
+        document = job.document
+        if document.raw_sha256 is None:
+            return  # It was never downloaded.
+        with suppress(NotFound, RequestRejected, Problem):
+            counted = await self._counting.count_stored(self._store, document.raw_path, document.filename, job.tenant)
+            count = await run_in(
+                self._pool,
+                lambda: count_for_job(
+                    job,
+                    counted.pages,
+                    is_withheld=job.documents_only and counted.is_non_document,
+                    has_long_sheet=lambda: counted.has_long_sheet,
+                ),
+            )
+            job.pages = count.pages
+            job.pages_guessed = count.guessed
+            job.page_count = asdict(count)
+
+
+def _price(plan: RetryPlan, mode: Mode, prices: Prices) -> RetryQuote:
+    job = plan.last
+    unpriced = RetryQuote(plan, mode, is_uploaded=True, amount=None)
+    if has_local_kind(job):
+        return unpriced if plan.fetches_source else RetryQuote(plan, mode, is_uploaded=False)
+    if job.pages is None:
+        return unpriced
+    try:
+        page_plan = replan_again(job, plan.pages, prices, tier=plan.tier)
+    except RequestRejected:
+        return unpriced
+    pages = page_plan.wanted
+    is_renewal = job.state == JobState.COMPLETED and not plan.pages
+    if is_renewal and job.paid_pages:
+        pages = max(0, pages - job.paid_pages)
+    may_cost_more = why_job_may_cost_more(job, pages, plan.pages)
+    if may_cost_more is None and plan.fetches_source:
+        may_cost_more = MayCostMore.NEW_FILE
+    return RetryQuote(plan, mode, is_uploaded=True, amount=page_plan.amount(pages), may_cost_more=may_cost_more)
