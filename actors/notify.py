@@ -100,7 +100,7 @@ def _post_within_bulkhead(context: Context, delivery: Delivery) -> bool:
         _check_enabled(delivery, failing)
         _post(context, delivery)
         if failing is not None:
-            endpoints.clear_failures(failing)
+            endpoints.record_recovery(failing, delivery.delivery_id, context.clock())
     finally:
         next_id = bulkhead.release(tenant)
         if next_id is not None:
@@ -112,7 +112,8 @@ def _check_enabled(delivery: Delivery, failing: Endpoint | None) -> None:
     """Raise `EndpointDisabled` for a disabled endpoint, unless this is the first try of a manual retry."""
     if failing is None or failing.disabled_at is None:
         return
-    if delivery.retried_at is None or delivery.tries:
+    has_failed_since = delivery.release_at is not None
+    if delivery.retried_at is None or has_failed_since:
         raise EndpointDisabled(
             f"The endpoint is disabled because it has been failing since {failing.failing_since:%Y-%m-%d %H:%M} UTC. "
             "Fix it, then enable it again."

@@ -37,7 +37,7 @@ from gateway.openapi.resource import OpenApi
 from gateway.resource import Resource
 from gateway.v1.admin.audit import Audit
 from gateway.v1.admin.dead_letters import DeadLetterItem, DeadLetterList, DeadLetterReplay
-from gateway.v1.admin.deliveries import Deliveries, EndpointEnable, Endpoints, Redelivery
+from gateway.v1.admin.deliveries import BacklogRedelivery, Deliveries, EndpointEnable, Endpoints, Redelivery
 from gateway.v1.admin.limits import LimitsResource
 from gateway.v1.admin.metrics import Metrics
 from gateway.v1.admin.operations import Healthz, ModeResource, Readyz
@@ -183,6 +183,7 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/v1/batches/{batch_id:uuid}": BatchItem(dependencies),
         "/v1/batches/{batch_id:uuid}/cancel": BatchCancel(dependencies),
         "/v1/deliveries": Deliveries(dependencies),
+        "/v1/deliveries/redeliver": BacklogRedelivery(dependencies),
         "/v1/deliveries/{delivery_id:uuid}/redeliver": Redelivery(dependencies),
         "/v1/endpoints": Endpoints(dependencies),
         "/v1/endpoints/{endpoint_id:uuid}/enable": EndpointEnable(dependencies),

@@ -424,6 +424,9 @@ class Delivery(Base):
 
     `target` is ``events`` (the exchange), a callback URL, or ``webhook:<id>``, which becomes ``deleted:<id>`` when the
     document is deleted.
+
+    `retried_at` is when it was last resent by hand. `release_at` is the earliest time for a try ahead of the backoff.
+    A failure sets it, and it is cleared when such a try is scheduled.
     """
 
     job_id: UUID | None
@@ -441,6 +444,7 @@ class Delivery(Base):
     batch_id = UUIDField(null=True)
     tenant = TextField(null=True)
     retried_at = OptionalUtcField()
+    release_at = OptionalUtcField()
 
 
 class History(Base):

@@ -87,6 +87,7 @@ NOTICES: Final[Mapping[str, str]] = {
     "token_saved": "Token saved.",
     "token_revoked": "Token revoked.",
     "resent": "Event queued for delivery.",
+    "resent_all": "The failing events are queued for delivery.",
     "enabled": "Receiver enabled. Resend the events that it missed.",
 }
 """Confirmation messages, keyed by the `done` query parameter."""

@@ -17,7 +17,7 @@ from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared, create_once
 from models.db.database import reading, retry_on_reconnect, transaction
 from models.jobs.visibility import jobs_of_others, within
-from models.tables import Delivery, Job
+from models.tables import Delivery, Document, Job
 
 GIVE_UP_AFTER: Final = timedelta(days=3)
 """How long a delivery is retried. An old signing key is no longer needed after this long."""
@@ -120,37 +120,67 @@ def state_of(delivery: Delivery) -> DeliveryState:
     return DeliveryState.GIVEN_UP if delivery.delivered_at is None else DeliveryState.DELIVERED
 
 
+IS_FAILING: Final = Delivery.due_at.is_null(False) & Delivery.last_error.is_null(False)
+
+
+def is_failing(delivery: Delivery) -> bool:
+    """True if the delivery's last try failed, and it will be tried again."""
+    return delivery.due_at is not None and delivery.last_error is not None
+
+
+class StateFilter(StrEnum):
+    """A state of deliveries. `failing` are the open ones whose last try failed. `failed` adds those given up."""
+
+    OPEN = "open"
+    DELIVERED = "delivered"
+    GIVEN_UP = "given_up"
+    FAILING = "failing"
+    FAILED = "failed"
+
+
 @dataclass(frozen=True)
 class DeliveryFilter:
     """Selects callback deliveries. None matches any value."""
 
     reach: Reach = EVERYTHING
-    state: DeliveryState | None = None
+    state: StateFilter | None = None
     job_id: UUID | None = None
 
 
-_TIMESTAMP_BY_STATE: Final[Mapping[DeliveryState, Any]] = {
-    DeliveryState.OPEN: Delivery.due_at,
-    DeliveryState.DELIVERED: Delivery.delivered_at,
-    DeliveryState.GIVEN_UP: Delivery.given_up_at,
+_CONDITIONS: Final[Mapping[StateFilter, Any]] = {
+    StateFilter.OPEN: Delivery.due_at.is_null(False),
+    StateFilter.DELIVERED: Delivery.delivered_at.is_null(False),
+    StateFilter.GIVEN_UP: Delivery.given_up_at.is_null(False),
+    StateFilter.FAILING: IS_FAILING,
+    StateFilter.FAILED: IS_FAILING | Delivery.given_up_at.is_null(False),
 }
 
 
 def list_deliveries(filters: DeliveryFilter, limit: int, after: Delivery | None = None) -> Sequence[Delivery]:
     """Return callback deliveries, newest first. `after` is the last one of the previous page."""
-    query = _callback_deliveries(filters.reach)
+    query = callback_deliveries(filters.reach)
     if after is not None:
         later = (Delivery.created_at < after.created_at) | (Delivery.delivery_id > after.delivery_id)
         query = query.where(Delivery.created_at <= after.created_at, later)
     if filters.state is not None:
-        query = query.where(_TIMESTAMP_BY_STATE[filters.state].is_null(False))
+        query = query.where(_CONDITIONS[filters.state])
     if filters.job_id is not None:
         query = query.where(Delivery.job == filters.job_id)
     with reading():
         return list(query.order_by(Delivery.created_at.desc(), Delivery.delivery_id).limit(limit))
 
 
-def _callback_deliveries(reach: Reach) -> Any:
+def filenames_of(deliveries: Sequence[Delivery]) -> dict[UUID | None, str | None]:
+    """Return the file names of the deliveries' jobs, by job id. Deleted documents are left out."""
+    job_ids = [delivery.job_id for delivery in deliveries if delivery.job_id is not None]
+    name = fn.coalesce(Job.replaced_filename, Document.filename)
+    query: Any = Job.select(Job.job_id, name).join(Document)
+    with reading():
+        return dict(query.where(Job.job_id.in_(job_ids), Document.deleted_at.is_null()).tuples())
+
+
+def callback_deliveries(reach: Reach) -> Any:
+    """Build a query for the deliveries in reach that go to a URL."""
     query = Delivery.select().where(Delivery.target != EVENTS)
     if reach.tenant is not None:
         query = query.where(Delivery.tenant == reach.tenant)
@@ -170,34 +200,35 @@ def events_of_job(job_id: UUID) -> Sequence[Delivery]:
 def get_delivery(delivery_id: UUID, reach: Reach) -> Delivery:
     """Return a callback delivery that is in reach, or raise `NotFound`."""
     with reading():
-        found: Delivery | None = _callback_deliveries(reach).where(Delivery.delivery_id == delivery_id).first()
+        found: Delivery | None = callback_deliveries(reach).where(Delivery.delivery_id == delivery_id).first()
         if found is None:
             raise NotFound(f"Delivery {delivery_id} not found.")
         return found
 
 
+def may_be_resent(now: datetime) -> Any:
+    """Build the condition that a delivery was not resent within the last minute (flood protection)."""
+    return Delivery.retried_at.is_null() | (Delivery.retried_at < now - MIN_RESEND_INTERVAL)
+
+
 def resend(delivery_id: UUID, *, initiator: str, now: datetime, due_at: datetime) -> bool:
-    """Reopen a finished delivery, with the same event and event id.
+    """Send a finished or failing delivery again, with the same event and event id.
+
+    A failing one keeps its error and its tries, so that it counts as failing until it is delivered.
 
     Args:
         due_at: when the scheduler sends it. Set it later than `now` if the caller enqueues it, to avoid a duplicate.
 
     Returns:
-        False if its body was erased, it is still open, or it was resent within the last minute (flood protection).
+        False if its body was erased, its first try has not ended, or it was resent within the last minute.
     """
+    allowed = (Delivery.delivery_id == delivery_id) & (Delivery.body != "") & may_be_resent(now)
+    again = {"due_at": due_at, "retried_at": now, "release_at": None}
+    reopened = {"delivered_at": None, "given_up_at": None, "last_error": None, "tries": 0}
     with transaction():
-        updated = (
-            Delivery.update(
-                due_at=due_at, delivered_at=None, given_up_at=None, last_error=None, tries=0, retried_at=now
-            )
-            .where(
-                Delivery.delivery_id == delivery_id,
-                Delivery.body != "",
-                Delivery.due_at.is_null(),
-                Delivery.retried_at.is_null() | (Delivery.retried_at < now - MIN_RESEND_INTERVAL),
-            )
-            .execute()
-        )
+        updated = Delivery.update(**again).where(allowed, IS_FAILING).execute()
+        if not updated:
+            updated = Delivery.update(**again, **reopened).where(allowed, Delivery.due_at.is_null()).execute()
         if updated:
             record_change(ChangeKind.DELIVERY_RESENT, str(delivery_id), initiator=initiator, now=now)
     return bool(updated)
@@ -223,6 +254,7 @@ def mark_failed(delivery_id: UUID, error: str, *, now: datetime, due_at: datetim
             tries=Delivery.tries + 1,
             last_error=error[:500],
             due_at=due_at,
+            release_at=now + MIN_RESEND_INTERVAL,
             given_up_at=now if due_at is None else None,
         ).where(Delivery.delivery_id == delivery_id, Delivery.due_at.is_null(False)).execute()
 

@@ -12,6 +12,7 @@ from domain.errors import NotFound
 from domain.reach import Reach
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.database import reading, transaction
+from models.outbox.backlog import release_backlog
 from models.service_tables import Endpoint
 
 DISABLE_AFTER: Final = timedelta(days=3)
@@ -35,10 +36,11 @@ def find_failing(tenant: str, url: str) -> Endpoint | None:
     return found
 
 
-def clear_failures(endpoint: Endpoint) -> None:
-    """Delete an endpoint's failure record after a successful delivery."""
+def record_recovery(endpoint: Endpoint, delivered_id: UUID, now: datetime) -> None:
+    """Delete an endpoint's failure record after a successful delivery, and release its backlog."""
     with transaction():
-        Endpoint.delete().where(Endpoint.endpoint_id == endpoint.endpoint_id).execute()
+        if Endpoint.delete().where(Endpoint.endpoint_id == endpoint.endpoint_id).execute():
+            release_backlog(endpoint.tenant, endpoint.url, now, delivered_id=delivered_id)
 
 
 def record_failure(tenant: str, url: str, error: str, now: datetime) -> Endpoint | None:
@@ -81,7 +83,7 @@ def count_disabled(reach: Reach) -> int:
 
 
 def enable(target_id: UUID, reach: Reach, *, initiator: str, now: datetime) -> Endpoint:
-    """Enable an endpoint in reach and return its deleted failure record.
+    """Enable an endpoint in reach, release its backlog, and return its deleted failure record.
 
     Raises:
         NotFound: no failing endpoint has this id.
@@ -91,6 +93,7 @@ def enable(target_id: UUID, reach: Reach, *, initiator: str, now: datetime) -> E
         if found is None or not reach.covers(found.tenant, None):
             raise NotFound(f"No failing or disabled endpoint has the id {target_id}.")
         Endpoint.delete().where(Endpoint.endpoint_id == target_id).execute()
+        release_backlog(found.tenant, found.url, now)
         record_change(ChangeKind.ENDPOINT_ENABLED, redact_query(found.url), initiator=initiator, now=now)
         return found
 

@@ -115,6 +115,13 @@ def delivery(job: Job, url: str, now: datetime = NOON, *, error: str | None = No
     return delivery_id
 
 
+def failing_delivery(job: Job, url: str, now: datetime = NOON) -> UUID:
+    """An event whose try has just failed, and whose next try is an hour away."""
+    [delivery_id] = add_deliveries(EventSubject(job.tenant, job.job_id), "document.parsed", {url: "{}"}, now)
+    mark_failed(delivery_id, "The endpoint returned HTTP 503.", now=now, due_at=now + timedelta(hours=1))
+    return delivery_id
+
+
 def complete_job(job: Job, now: datetime, *, bought: int = 0, copied: int = 0, local: int = 0) -> None:
     """Complete a job with these numbers of pages, for a file of its own. The real rules work out its saving."""
     counts = {"real": bought, "cached": copied, "local": local}

@@ -15,9 +15,10 @@ from gateway.dashboard.frame import NOTICES
 from models.admin.runtime_settings import configure_mode
 from models.admin.tokens import TokenScope, find_bearer
 from models.jobs.listing import JobFilter, list_jobs
-from models.tables import Job
+from models.outbox.deliveries import mark_delivered
+from models.tables import Delivery, Job
 from tests.browser.conftest import Visit
-from tests.browser.day import NOON, delivery, failed_job, seed_activity
+from tests.browser.day import NOON, delivery, failed_job, failing_delivery, seed_activity
 from tests.support.browser_cases import BOTH_WAYS, HOSTILE, SOON_MS
 from tests.support.money import create_job
 
@@ -113,7 +114,35 @@ def test_failed_delivery_is_resent(visit: Visit) -> None:
     expect(page.locator(".deliveries tbody tr")).to_have_count(1)
     expect(page.locator(".deliveries")).to_contain_text(HOSTILE)
     user.press(page.get_by_role("button", name="Resend"))
+    user.press(page.get_by_role("link", name="Pending", exact=True))
     expect(page.locator(f"#delivery-{failed} .tag")).to_have_text("Pending")
+
+
+@BOTH_WAYS
+def test_failing_deliveries_are_shown_and_sent_now(visit, capture):
+    first, second = (
+        failing_delivery(create_job(NOON, tenant="acme", filename=name), "https://app.acme.example/hooks/parsed")
+        for name in ("invoice-2041.pdf", "contract.docx")
+    )
+    page = visit.log_in()
+    user = visit.driver(page)
+    user.press(page.get_by_role("link", name="View deliveries"))
+    row = page.locator(f"#delivery-{first}")
+    expect(row).to_contain_text(re.compile(r"invoice-2041.pdf\s+tenant acme.*Failing", re.DOTALL))
+    capture(page, "failing-deliveries")
+
+    user.press(row.get_by_role("button", name="Send now"))
+    expect(page.get_by_role("status").first).to_have_text(NOTICES["resent"])
+    assert [Delivery.get_by_id(one).retried_at for one in (first, second)] == [NOON, None]
+    mark_delivered(first, NOON)
+    user.press(page.get_by_role("button", name="Send all now"))
+    expect(page.get_by_role("status").first).to_have_text(NOTICES["resent_all"])
+    assert Delivery.get_by_id(second).due_at == NOON
+
+    page.goto(f"{visit.gateway.url}/dashboard")
+    expect(page.locator("#receivers")).to_contain_text("1 event ")
+    mark_delivered(second, NOON)
+    expect(page.locator("#receivers")).to_have_count(0, timeout=SOON_MS)
 
 
 @BOTH_WAYS

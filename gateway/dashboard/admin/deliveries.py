@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
+from urllib.parse import urlencode
 from uuid import UUID
 
 import falcon.asgi
@@ -14,15 +15,26 @@ from domain.errors import RequestConflict
 from gateway.dashboard.frame import Page, redirect
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
+from gateway.dashboard.words.labels import counted
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.parameters import UuidParameter
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.resource import requires
-from gateway.v1.admin.deliveries import JOB, STATE, Redelivery
+from gateway.v1.admin.deliveries import JOB, STATE, BacklogRedelivery, Redelivery
 from models.admin.tokens import TokenScope
-from models.outbox.deliveries import DeliveryFilter, DeliveryState, get_delivery, list_deliveries, state_of
+from models.outbox.backlog import count_backlog
+from models.outbox.deliveries import (
+    DeliveryFilter,
+    DeliveryState,
+    StateFilter,
+    filenames_of,
+    get_delivery,
+    is_failing,
+    list_deliveries,
+    state_of,
+)
 from models.outbox.endpoints import enable, list_endpoints
 from models.outbox.job_webhooks import urls_of
 from models.tables import Delivery
@@ -30,7 +42,13 @@ from models.tables import Delivery
 DELIVERIES_PATH: Final = "/dashboard/deliveries"
 PAGE_SIZE: Final = 50
 AFTER: Final = UuidParameter("after", "The last delivery of the previous page.")
-STATE_LABELS: Final[Mapping[DeliveryState, str]] = {
+TABS: Final[Mapping[StateFilter | None, str]] = {
+    None: "All",
+    StateFilter.OPEN: "Pending",
+    StateFilter.DELIVERED: "Delivered",
+    StateFilter.FAILED: "Failed",
+}
+_OUTCOMES: Final[Mapping[DeliveryState, str]] = {
     DeliveryState.OPEN: "pending",
     DeliveryState.DELIVERED: "delivered",
     DeliveryState.GIVEN_UP: "failed",
@@ -43,14 +61,21 @@ class DeliveryView:
 
     row: Delivery
     url: str
-    state: DeliveryState
+    filename: str | None
+    outcome: str
     created: str
     at: str
 
     @classmethod
-    def from_delivery(cls, row: Delivery, url: str, formatter: Formatter) -> DeliveryView:
-        at = row.due_at or row.delivered_at or row.given_up_at or row.created_at
-        return cls(row, redact_query(url), state_of(row), formatter.time(row.created_at), formatter.time(at))
+    def from_delivery(cls, row: Delivery, url: str, filename: str | None, formatter: Formatter) -> DeliveryView:
+        return cls(
+            row=row,
+            url=redact_query(url),
+            filename=filename,
+            outcome="failing" if is_failing(row) else _OUTCOMES[state_of(row)],
+            created=formatter.time(row.created_at),
+            at=formatter.time(row.due_at or row.delivered_at or row.given_up_at or row.created_at),
+        )
 
 
 class DeliveriesPage(Page):
@@ -59,6 +84,7 @@ class DeliveriesPage(Page):
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
         self._redelivery = Redelivery(dependencies)
+        self._backlog = BacklogRedelivery(dependencies)
 
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -66,20 +92,37 @@ class DeliveriesPage(Page):
 
     @requires(TokenScope.SUBMIT)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Resend a delivery, or enable a receiver again."""
-        fields, viewer = await read_form(req, current_session(req)), Viewer(bearer_of(req))
-        if "endpoint" in fields:
-            await run_in(self._pool, self._enable, _parse_id(fields["endpoint"]), viewer)
-            redirect(resp, f"{DELIVERIES_PATH}?done=enabled")
-            return
-        delivery_id = _parse_id(fields.get("delivery", ""))
-        await run_in(self._pool, get_delivery, delivery_id, viewer.reach)
+        """Resend one delivery or all failing ones, or enable a receiver again."""
+        fields = await read_form(req, current_session(req))
+        filters = {"state": STATE.parse(req), "job_id": JOB.parse(req)}
         try:
-            await self._redelivery.redeliver(delivery_id, viewer.bearer)
+            done = await self._act(fields, Viewer(bearer_of(req)))
         except RequestConflict as error:
             await self._list(req, resp, error)
             return
-        redirect(resp, f"{DELIVERIES_PATH}?done=resent")
+        query = {name: value for name, value in filters.items() if value is not None}
+        redirect(resp, f"{DELIVERIES_PATH}?{urlencode({**query, 'done': done})}")
+
+    async def _act(self, fields: Mapping[str, str], viewer: Viewer) -> str:
+        """Do what the form asks for, and return the key of its confirmation."""
+        if "endpoint" in fields:
+            await run_in(self._pool, self._enable, _parse_id(fields["endpoint"]), viewer)
+            return "enabled"
+        if "all" in fields:
+            await run_in(self._pool, self._resend_all, viewer)
+            return "resent_all"
+        await self._redelivery.redeliver(_parse_id(fields.get("delivery", "")), viewer.bearer)
+        return "resent"
+
+    def _resend_all(self, viewer: Viewer) -> None:
+        outcome = self._backlog.redeliver(viewer.bearer)
+        if outcome.skipped:
+            raise RequestConflict(
+                f"Queued {counted(outcome.queued, 'event')}. Skipped {outcome.skipped:,} resent less than a minute "
+                "ago. Try again in a minute."
+            )
+        if not outcome.queued:
+            raise RequestConflict("No events are failing any more, so none was sent.")
 
     def _enable(self, endpoint_id: UUID, viewer: Viewer) -> None:
         if viewer.user_id is not None:
@@ -97,13 +140,16 @@ class DeliveriesPage(Page):
             last = None if after is None else get_delivery(after, viewer.reach)
             rows = list_deliveries(DeliveryFilter(viewer.reach, state, job_id), PAGE_SIZE + 1, last)
             urls = urls_of([row.target for row in rows])
+            filenames = filenames_of(rows)
             endpoints = list_endpoints(viewer.reach, PAGE_SIZE)
             return {
                 "deliveries": [
-                    DeliveryView.from_delivery(row, urls[row.target], formatter) for row in rows[:PAGE_SIZE]
+                    DeliveryView.from_delivery(row, urls[row.target], filenames.get(row.job_id), formatter)
+                    for row in rows[:PAGE_SIZE]
                 ],
                 "endpoints": [(row, redact_query(row.url), formatter.time(row.failing_since)) for row in endpoints],
-                "labels": STATE_LABELS,
+                "backlog": count_backlog(viewer.reach),
+                "tabs": TABS,
                 "state": state,
                 "job_id": job_id,
                 "more": rows[PAGE_SIZE - 1].delivery_id if len(rows) > PAGE_SIZE else None,

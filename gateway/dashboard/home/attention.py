@@ -31,6 +31,7 @@ from models.jobs.unresolved import (
     is_any_waiting_for_budget,
 )
 from models.money.usage import recent_days
+from models.outbox.backlog import count_backlog
 from models.outbox.endpoints import count_disabled, list_endpoints
 from models.storage.write_check import refuses_uploads
 
@@ -177,11 +178,14 @@ def _billing_items(today: MoneyOverview) -> Iterator[Item]:
 def _receiver_items(viewer: Viewer) -> Iterator[Item]:
     if disabled := count_disabled(viewer.reach):
         detail = f"{counted(disabled, 'callback receiver')} disabled after failing for days."
+    elif failing := count_backlog(viewer.reach):
+        detail = f"{counted(failing, 'event')} failed and will be retried."
     elif list_endpoints(viewer.reach, 1):
         detail = "A callback URL is failing."
     else:
         return
-    yield Item("receivers", "Events are not being delivered", detail, "View deliveries", url("/dashboard/deliveries"))
+    link = url("/dashboard/deliveries", state="failed")
+    yield Item("receivers", "Events are not being delivered", detail, "View deliveries", link)
 
 
 def _token_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Annotated, Final, Self
 from uuid import UUID
 
@@ -12,6 +13,7 @@ from domain.config.servers import redact_query
 from domain.errors import RequestConflict
 from gateway.http.auth import bearer_of
 from gateway.http.parameters import ChoiceParameter, IntParameter, UuidParameter
+from gateway.http.problems import Problem
 from gateway.http.responses import (
     Id,
     ResponseModel,
@@ -22,27 +24,44 @@ from gateway.openapi.description import json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from models.admin.tokens import Bearer, TokenScope
-from models.outbox.deliveries import DeliveryFilter, DeliveryState, get_delivery, list_deliveries, resend, state_of
+from models.outbox.backlog import count_backlog, resend_backlog
+from models.outbox.deliveries import (
+    DeliveryFilter,
+    DeliveryState,
+    StateFilter,
+    filenames_of,
+    get_delivery,
+    is_failing,
+    list_deliveries,
+    resend,
+    state_of,
+)
 from models.outbox.endpoints import enable, list_endpoints
 from models.outbox.job_webhooks import urls_of
 from models.tables import Delivery
 
 LIMIT: Final = IntParameter("limit", "Maximum number of deliveries to return.", default=100, maximum=1000)
-STATE: Final = ChoiceParameter("state", "Return only deliveries in this state.", choices=DeliveryState)
+STATE: Final = ChoiceParameter("state", "Return only deliveries in this state.", choices=StateFilter)
 JOB: Final = UuidParameter("job_id", "Return only deliveries for this job.")
 
 RedactedUrl = Annotated[str, AfterValidator(redact_query)]
 
 
 class DeliveryResponse(ResponseModel):
-    """The delivery of an event to a callback URL or webhook."""
+    """The delivery of an event to a callback URL or webhook.
+
+    It is `failing` while it is open and its last try failed. `filename` is null unless its document exists.
+    """
 
     delivery_id: Id
     event: str
     job_id: Id | None
     batch_id: Id | None
+    tenant: str | None
+    filename: str | None
     url: RedactedUrl
     state: DeliveryState
+    failing: bool
     tries: int
     created_at: Time
     due_at: Time | None
@@ -51,14 +70,17 @@ class DeliveryResponse(ResponseModel):
     last_error: str | None
 
     @classmethod
-    def from_delivery(cls, delivery: Delivery, url: str) -> Self:
+    def from_delivery(cls, delivery: Delivery, url: str, filename: str | None) -> Self:
         return cls(
             delivery_id=delivery.delivery_id,
             event=delivery.event_type,
             job_id=delivery.job_id,
             batch_id=delivery.batch_id,
+            tenant=delivery.tenant or None,
+            filename=filename,
             url=url,
             state=state_of(delivery),
+            failing=is_failing(delivery),
             tries=delivery.tries,
             created_at=delivery.created_at,
             due_at=delivery.due_at,
@@ -72,6 +94,13 @@ class DeliveriesResponse(ResponseModel):
     """Event deliveries, newest first."""
 
     items: list[DeliveryResponse]
+
+
+class BacklogResponse(ResponseModel):
+    """How many failing deliveries were queued, and how many were skipped because they were resent within a minute."""
+
+    queued: int
+    skipped: int
 
 
 class EndpointResponse(ResponseModel):
@@ -127,7 +156,7 @@ class Redelivery(Resource):
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, delivery_id: UUID) -> None:
         """Redeliver an event.
 
-        Sends the same event with the same id again, whatever the state of the delivery.
+        Sends the same event with the same id now, whether it is failing, was given up or was delivered.
 
         Raises:
             NotFound: there is none that the token may see.
@@ -144,17 +173,45 @@ class Redelivery(Resource):
 
     def _redeliver(self, delivery_id: UUID, bearer: Bearer) -> DeliveryResponse:
         now = self._clock()
-        if not get_delivery(delivery_id, bearer.reach).body:
+        delivery = get_delivery(delivery_id, bearer.reach)
+        if not delivery.body:
             raise RequestConflict(
                 "The event cannot be redelivered because its document was deleted.", reason="body_gone"
             )
         if not resend(delivery_id, initiator=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY):
-            raise RequestConflict(
-                "The event is being delivered, or was redelivered less than a minute ago. Try again in a minute.",
-                reason="sent_just_now",
-            )
-        delivery = get_delivery(delivery_id, bearer.reach)
-        return DeliveryResponse.from_delivery(delivery, urls_of([delivery.target])[delivery.target])
+            raise RequestConflict(_why_not_resent(delivery), reason="sent_just_now")
+        return _responses([get_delivery(delivery_id, bearer.reach)])[0]
+
+
+def _why_not_resent(delivery: Delivery) -> str:
+    if state_of(delivery) is DeliveryState.OPEN and not is_failing(delivery):
+        return "The event is already on its way. It can be sent again once this try has ended."
+    return "The event was resent less than a minute ago. Try again in a minute."
+
+
+class BacklogRedelivery(Resource):
+    """``POST /v1/deliveries/redeliver``."""
+
+    @requires(TokenScope.SUBMIT)
+    @operation("redeliverFailing", {202: json_response(BacklogResponse)}, errors=(400,))
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Redeliver all failing events.
+
+        Sends every failing delivery that the token may see now, each at most once a minute.
+
+        Raises:
+            Problem: 400, the request has a parameter.
+        """
+        if req.params:
+            raise Problem(400, "bad_parameter", "This route sends all failing deliveries, and takes no parameters.")
+        resp.media = await run_in(self._pool, self.redeliver, bearer_of(req))
+        resp.status = falcon.HTTP_202
+
+    def redeliver(self, bearer: Bearer) -> BacklogResponse:
+        """Make the failing deliveries due. The scheduler sends them."""
+        failing = count_backlog(bearer.reach)
+        queued = resend_backlog(bearer.reach, initiator=bearer.name, now=self._clock())
+        return BacklogResponse(queued=queued, skipped=max(0, failing - queued))
 
 
 class Endpoints(Resource):
@@ -197,8 +254,10 @@ class EndpointEnable(Resource):
 
 
 def _list_page(filters: DeliveryFilter, limit: int) -> DeliveriesResponse:
-    deliveries = list_deliveries(filters, limit)
+    return DeliveriesResponse(items=_responses(list_deliveries(filters, limit)))
+
+
+def _responses(deliveries: Sequence[Delivery]) -> list[DeliveryResponse]:
     urls = urls_of([delivery.target for delivery in deliveries])
-    return DeliveriesResponse(
-        items=[DeliveryResponse.from_delivery(delivery, urls[delivery.target]) for delivery in deliveries]
-    )
+    filenames = filenames_of(deliveries)
+    return [DeliveryResponse.from_delivery(one, urls[one.target], filenames.get(one.job_id)) for one in deliveries]

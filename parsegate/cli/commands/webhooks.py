@@ -65,7 +65,12 @@ def _describe_body(item: Mapping[str, Any]) -> str:
 
 
 @webhooks.command("deliveries")
-@click.option("--state", type=Choice(["open", "delivered", "given_up"]), default=None, help="Filter by state.")
+@click.option(
+    "--state",
+    type=Choice(["open", "delivered", "given_up", "failing", "failed"]),
+    default=None,
+    help="Filter by state. 'failing' are the open ones whose last try failed, and 'failed' adds those given up.",
+)
 @click.option("--job", "job_id", type=JOB_ID, default=None, help="Filter by job.")
 @click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
 @json_option
@@ -73,7 +78,7 @@ def _describe_body(item: Mapping[str, Any]) -> str:
 def show_deliveries(state: str | None, job_id: str | None, limit: int, as_json: bool) -> None:
     """List outgoing callbacks and their outcome, newest first.
 
-    Example: parsegate webhooks deliveries --state given_up
+    Example: parsegate webhooks deliveries --state failed
     """
     with connect() as client:
         params = {"state": state, "job_id": job_id and resolve_job_id(client, job_id), "limit": limit}
@@ -91,27 +96,46 @@ def _print_deliveries(items: Sequence[Mapping[str, Any]]) -> None:
         {
             "delivery": item["delivery_id"],
             "event": item["event"],
-            "state": item["state"],
+            "state": "failing" if item["failing"] else item["state"],
+            "document": item["filename"] or "-",
+            "tenant": item["tenant"] or "-",
             "attempts": item["tries"],
             "to": item["url"],
             "last error": item["last_error"] or "",
         }
         for item in items
     ]
-    print_rows(rows, wrap={"to", "last error"}, optional=["last error", "attempts", "event"])
+    print_rows(rows, wrap={"document", "to", "last error"}, optional=["last error", "attempts", "event"])
+    if any(item["failing"] for item in items):
+        click.echo("To send the failing ones now, run 'parsegate webhooks redeliver --all'.")
 
 
 @webhooks.command("redeliver")
-@click.argument("delivery_ids", nargs=-1, required=True, type=click.UUID)
-def redeliver(delivery_ids: Sequence[object]) -> None:
-    """Send events again with the same ids.
+@click.argument("delivery_ids", nargs=-1, type=click.UUID)
+@click.option("--all", "every", is_flag=True, help="Send all failing events.")
+def redeliver(delivery_ids: Sequence[object], every: bool) -> None:
+    """Send events now, with the same ids, each at most once a minute.
 
-    Example: parsegate webhooks redeliver 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
+    Example: parsegate webhooks redeliver --all
     """
+    if every == bool(delivery_ids):
+        raise click.UsageError("Give either delivery ids or --all.")
+    if every:
+        _redeliver_failing()
+        return
     with connect() as client:
         for delivery_id in delivery_ids:
             response = call(client, "POST", f"/v1/deliveries/{delivery_id}/redeliver")
-            click.echo(f"{response['delivery_id']}  {response['state']}")
+            click.echo(f"{response['delivery_id']}  queued")
+
+
+def _redeliver_failing() -> None:
+    response = call_once("POST", "/v1/deliveries/redeliver")
+    click.echo(f"Failing events queued for delivery: {response['queued']:,}.")
+    if response["skipped"]:
+        raise click.ClickException(
+            f"Skipped {response['skipped']:,} resent less than a minute ago. Try again in a minute."
+        )
 
 
 @webhooks.command("endpoints")

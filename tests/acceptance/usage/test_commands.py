@@ -226,7 +226,10 @@ def test_webhook_commands_show_rejections_and_failed_deliveries(start_program: S
         until(lambda: http.get("/v1/endpoints").json()["items"], 30)
     [delivery] = json.loads(output_of(start_program("webhooks", "deliveries", "--state", "open", "--json")))
     assert delivery["last_error"]
-    assert "unexpected" not in output_of(start_program("webhooks", "redeliver", delivery["delivery_id"]), 1).lower()
+    listed = output_of(start_program("webhooks", "deliveries", "--state", "failed", environment={"COLUMNS": "120"}))
+    assert re.search(r"failing +a\.txt +default", listed)
+    assert delivery["delivery_id"] in output_of(start_program("webhooks", "redeliver", delivery["delivery_id"]))
+    assert "Skipped 1 " in output_of(start_program("webhooks", "redeliver", "--all"), 1)
     [endpoint] = json.loads(output_of(start_program("webhooks", "endpoints", "--json")))
     assert endpoint["url"] in output_of(start_program("webhooks", "enable", endpoint["endpoint_id"]))
 

@@ -91,6 +91,7 @@ def requests_without_path_ids(other, content):
     for delivery_id in other.ids["delivery_id"]:
         yield "POST", "/dashboard/deliveries", {"data": {"delivery": delivery_id}}, 404
         yield "GET", "/dashboard/deliveries", {"params": {"after": delivery_id}}, 404
+    yield "POST", "/v1/deliveries/redeliver", {}, 202
     yield "POST", "/dashboard/deliveries", {"data": {"endpoint": other.ids["endpoint_id"][0]}}, 403
     for action in ("cancel", "retry"):
         yield "POST", "/dashboard/jobs/bulk", {"data": {"do": action, "all": "1"}}, 200

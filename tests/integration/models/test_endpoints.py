@@ -24,6 +24,8 @@ from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.admin.tokens import TokenScope
 from models.jobs.cancel import cancel_job
 from models.outbox import deliveries, endpoints
+from models.outbox.backlog import count_backlog
+from models.outbox.job_webhooks import TARGET, Webhook, add_webhooks, urls_of
 from models.service_tables import Endpoint
 from models.tables import Delivery, Job
 from parsegate.demo.documents import SAMPLES, sample_path
@@ -240,3 +242,93 @@ def test_admin_sees_deliveries_and_endpoints_of_all_tenants(world: World, receiv
         http = gateway.client(TokenScope.ADMIN)
         assert len(http.get("/v1/deliveries").json()["items"]) == 2
         assert {one["tenant"] for one in http.get("/v1/endpoints").json()["items"]} == {"t", "u"}
+
+
+def failing_delivery(world, receiver, tenant="t"):
+    """Create a delivery that has just failed, and whose next try is an hour away."""
+    delivery = create_delivery(world, receiver, tenant)
+    receiver.statuses[:] = [503]
+    notify(world.services, delivery.delivery_id)
+    deliveries.postpone(delivery.delivery_id, world.now() + timedelta(hours=1))
+    return delivery
+
+
+def pass_seconds(world, seconds):
+    world.ahead += timedelta(seconds=seconds)
+    sweep(world.services)
+    world.drain()
+
+
+def test_first_success_releases_the_receivers_backlog_a_minute_after_each_failure(world, receiver):
+    old = failing_delivery(world, receiver)
+    of_other_tenant = failing_delivery(world, receiver, "u")
+    to_other_url = failing_delivery(world, receiver)
+    Delivery.update(target=f"{receiver.url}/other").where(Delivery.delivery_id == to_other_url.delivery_id).execute()
+    pass_seconds(world, 600)
+    recent = failing_delivery(world, receiver)
+
+    notify(world.services, create_delivery(world, receiver).delivery_id)
+    pass_seconds(world, 1)
+    assert reload(old).delivered_at is not None
+    assert (reload(recent).tries, count_backlog(Reach("t"))) == (1, 2)
+    pass_seconds(world, 60)
+    assert reload(recent).delivered_at is not None
+    assert (reload(of_other_tenant).tries, reload(to_other_url).tries) == (1, 1)
+
+
+def test_release_finds_the_deliveries_of_a_llamacloud_webhook(world, receiver):
+    job = failing_delivery(world, receiver).job
+    add_webhooks(job, [Webhook(url, None, "json", "") for url in (receiver.url, f"{receiver.url}/other")], world.now())
+    later = world.now() + timedelta(hours=1)
+    hooks = list(Delivery.select().where(Delivery.target.startswith(TARGET)))
+    for hook in hooks:
+        deliveries.mark_failed(hook.delivery_id, "503", now=world.now(), due_at=later)
+
+    endpoints.enable(row_of(receiver).endpoint_id, Reach("t"), initiator="me", now=world.now())
+
+    urls = urls_of([hook.target for hook in hooks])
+    assert [urls[hook.target] for hook in hooks if reload(hook).due_at < later] == [receiver.url]
+
+
+def test_event_that_is_always_refused_is_not_sent_with_every_success(world, receiver):
+    refused = failing_delivery(world, receiver)
+    Delivery.update(tries=20).where(Delivery.delivery_id == refused.delivery_id).execute()
+    for _ in range(10):
+        receiver.statuses.clear()
+        notify(world.services, create_delivery(world, receiver).delivery_id)
+        receiver.statuses[:] = ALWAYS_503
+        pass_seconds(world, 10)
+    assert (reload(refused).tries, reload(refused).retried_at) == (21, None)
+
+
+def test_failing_delivery_to_a_disabled_endpoint_can_be_sent_now(world, receiver):
+    delivery = failing_delivery(world, receiver)
+    Endpoint.update(disabled_at=world.now()).execute()
+    assert deliveries.resend(delivery.delivery_id, initiator="me", now=world.now(), due_at=world.now())
+    pass_seconds(world, 1)
+    assert (reload(delivery).delivered_at is not None, row_of(receiver)) == (True, None)
+
+
+def test_failing_deliveries_are_listed_and_sent_now(world, receiver, tmp_path):
+    first, second = (failing_delivery(world, receiver) for _ in range(2))
+    of_other_tenant = failing_delivery(world, receiver, "u")
+    untried = create_delivery(world, receiver)
+    with running_gateway(tmp_path / "gateway", clock=world.now) as gateway:
+        http = gateway.client(TokenScope.SUBMIT, "t")
+
+        def listed(state):
+            return http.get("/v1/deliveries", params={"state": state}).json()["items"]
+
+        assert [len(listed(state)) for state in ("open", "failing", "failed", "given_up")] == [3, 2, 2, 0]
+        newest = listed("failing")[0]
+        assert (newest["state"], newest["failing"], newest["tenant"]) == ("open", True, "t")
+        assert newest["filename"] == second.job.document.filename
+        sent = [http.post(f"/v1/deliveries/{one.delivery_id}/redeliver") for one in (first, first, untried)]
+        assert [response.status_code for response in sent] == [202, 409, 409]
+        assert http.post("/v1/deliveries/redeliver?state=given_up").status_code == 400
+        assert http.post("/v1/deliveries/redeliver").json() == {"queued": 1, "skipped": 1}
+        assert len(listed("failing")) == 2, "until they are delivered"
+        pass_seconds(world, 61)
+        assert listed("failed") == []
+        assert gateway.client(TokenScope.READ, "u").post("/v1/deliveries/redeliver").status_code == 403
+    assert reload(of_other_tenant).tries == 1
