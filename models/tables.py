@@ -291,10 +291,7 @@ class Job(Base):
     copied_pages = IntegerField(default=0)
     """The number of the provider's pages that this document did not pay for on this tier."""
 
-    # Rows of earlier releases. Only `domain.job.earlier_releases` knows what the `old_` columns mean.
-    old_remaining_pages = TextField(null=True, column_name="remaining_pages")
-    old_own_pages = TextField(default="", column_name="own_pages")
-    old_absent_from = IntegerField(null=True, column_name="absent_from")
+    # Rows of earlier releases
     has_old_work_key = BooleanField(default=False)
     """The work key has yet to be upgraded."""
     reuse_saved = BigIntegerField(default=0)

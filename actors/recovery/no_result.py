@@ -203,7 +203,7 @@ class NoResult:
     def _do_without(self, provider_job: ProviderJob, error: ParsegateError) -> bool:
         """Keep a job from failing with one of its ranges, if it can do without that range. Returns True if it can."""
         job = self.job
-        asked = requested_pages_of(job, self.attempt)
+        asked = requested_pages_of(self.attempt)
         if not asked or (not job.parsed_pages and asked == needed_pages(job)):
             return False
         if error.reason == EMPTY and not job.pages_guessed:
@@ -222,7 +222,7 @@ class NoResult:
         if ended is AttemptState.FAILED and not parsed.pages:
             part = last_part(self.job, parsed, Provenance.REAL, why=why)
         else:
-            asked = requested_pages_of(self.job, self.attempt)
+            asked = requested_pages_of(self.attempt)
             part = provider_part(
                 self.job, parsed, Provenance.REAL, asked=asked, why=why, parsed_at=self.context.clock()
             )

@@ -121,14 +121,14 @@ def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
         for index, paid in enumerate(paid_attempts):
             failed = PageSet.of(page.page_number for page in parsed.failed_pages)
             lacking = (wanted_pages(job) - numbers_of(parsed)) | failed
-            if not lacking & (requested_pages_of(paid.job, paid) or lacking):
+            if not lacking & (requested_pages_of(paid) or lacking):
                 continue
             result = provider.fetch_result(str(paid.provider_job_id), paid.job.tier, job.options)
             part = result.document()
             archive = stage_archive(context, job, result)
             with (
                 with_archive(context, part, archive) as staged,
-                with_document_numbers(context.store, job, requested_pages_of(paid.job, paid), staged) as whole,
+                with_document_numbers(context.store, job, requested_pages_of(paid), staged) as whole,
             ):
                 new = with_provenance(
                     whole, Provenance.REAL if paid.job.document_id == job.document_id else Provenance.CACHED
@@ -152,7 +152,7 @@ def _failed_or_retried(job: Job, later: Sequence[Attempt]) -> PageSet:
     """The pages of an empty result that were stored as failed: they still are, or a later attempt asked for them."""
     pages = PageSet.of(job.failed_pages or ())
     for attempt in later:
-        pages |= requested_pages_of(attempt.job, attempt) or PageSet()
+        pages |= requested_pages_of(attempt) or PageSet()
     return pages
 
 
@@ -198,7 +198,7 @@ def _as_stored(job: Job, source: Attempt, parsed: ParsedDocument) -> ParsedDocum
     has_local_pages = job.local_pages > 0 or job.fallback_pages is not None
     if has_local_pages or job.parsed_pages not in {None, len(parsed.pages)}:
         return None
-    if document_numbers(requested_pages_of(source.job, source) or PageSet(), parsed.pages):
+    if document_numbers(requested_pages_of(source) or PageSet(), parsed.pages):
         return None
     return _with_checksum_of(job, with_failed_pages(parsed, PageSet.of(job.failed_pages or ())))
 

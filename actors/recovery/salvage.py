@@ -182,7 +182,7 @@ def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
         with ExitStack() as stack:
             fetched = stack.enter_context(collect_result(context, job, salvage.attempt, result))
             _settle_surplus(context, paid.job_id, result.job)
-            asked = requested_pages_of(paid.job, paid)
+            asked = requested_pages_of(paid)
             parsed = stack.enter_context(with_document_numbers(context.store, job, asked, fetched))
             parsed = fail_empty_pages(context, job, result, parsed)
             if not _helps(job, paid, parsed):
@@ -198,7 +198,7 @@ def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
 
 def _may_help(job: Job, paid: Attempt) -> bool:
     """False if an attempt certainly has none of the pages that a job needs."""
-    asked = requested_pages_of(paid.job, paid) or wanted_pages(paid.job)
+    asked = requested_pages_of(paid) or wanted_pages(paid.job)
     return can_share(job, paid.job) and bool(asked & needed_pages(job))
 
 
@@ -275,7 +275,7 @@ def _store(salvage: _Salvage, stack: ExitStack, paid: Attempt, parsed: ParsedDoc
     job = outcome.snapshot.job
     parsed_at = paid.ended_at or paid.submitted_at or context.clock()
     if is_same_selection:
-        asked = requested_pages_of(paid.job, paid)
+        asked = requested_pages_of(paid)
         part = provider_part(job, parsed, Provenance.CACHED, asked=asked, why=why, parsed_at=parsed_at)
     else:
         taken = numbers_of(parsed)

@@ -54,7 +54,7 @@ def _mark_pages_as_paid(context: Context, job: Job, attempt: Attempt) -> None:
         stored = pages_of(read_pages(context.store, job))
     except ResultLost:
         return
-    bought = requested_pages_of(job, attempt)
+    bought = requested_pages_of(attempt)
     pages = []
     for page in stored.pages:
         was_bought = page.provenance == Provenance.CACHED and (not bought or page.page_number in bought)

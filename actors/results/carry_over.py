@@ -14,9 +14,8 @@ from actors.transitions import apply
 from domain.errors import DocumentRefused, FileArchived, ResultLost
 from domain.job import events
 from domain.job.columns import JobColumns
-from domain.job.coverage import needed_pages, offer_of, pages_from, parsed_at_of, wanted_pages
+from domain.job.coverage import needed_pages, offer_of, pages_from, sources_of, wanted_pages
 from domain.job.documents import ParsedDocument
-from domain.job.earlier_releases import sources_of
 from domain.job.local_version import has_earlier_version, has_outdated_pages
 from domain.job.offers import Offer
 from domain.job.page_sets import PageSet
@@ -67,7 +66,7 @@ def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet)
     columns: JobColumns = {
         "copied_pages": source.copied_pages if has_bought_pages else source.paid_pages,
         "copied_from": [str(job_id) for job_id in sources_of(source)] or None,
-        "parsed_at": parsed_at_of(source),
+        "parsed_at": source.parsed_at,
     }
     if is_renewal:
         outdated = pages_from(stored.pages, FROM_LOCAL_PARSER, default=Provenance.REAL)

@@ -17,7 +17,6 @@ from domain.job.columns import JobColumns, ResultColumns
 from domain.job.coverage import (
     coverage_of,
     inherited_pages,
-    parsed_at_of,
     result_provenance,
     wanted_pages,
 )
@@ -141,7 +140,7 @@ def _progress_of(job: Job) -> tuple[object, ...]:
 
 def _job_columns(job: Job, part: Part, staged: StagedResult, path: str, now: datetime) -> JobColumns:
     columns = staged.job_columns(path) | _offer(job, part, staged).columns(job.options)
-    times = [parsed_at_of(job)]
+    times = [job.parsed_at]
     if part.parsed.pages:
         times.append(part.offer.oldest_parse_at or now)
     columns["parsed_at"] = min(filter(None, times), default=None)

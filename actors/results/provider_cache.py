@@ -35,7 +35,7 @@ def would_return_retired_pages(snapshot: Snapshot, attempt: Attempt, freshness: 
     last = max(_same_requests(snapshot, attempt), key=_sent_at, default=None)
     if last is None or last.job.retired_key is not None:
         return False
-    return bool(freshness.retired_since(_sent_at(last)) & (requested_pages_of(snapshot.job, attempt) or EMPTY))
+    return bool(freshness.retired_since(_sent_at(last)) & (requested_pages_of(attempt) or EMPTY))
 
 
 def _sent_at(attempt: Attempt) -> datetime:
@@ -70,7 +70,7 @@ def _is_same_request(job: Job, attempt: Attempt, earlier: Attempt) -> bool:
     other: Job = earlier.job
     if (other.tier, earlier.project_id) != (job.tier, attempt.project_id):
         return False
-    if requested_pages_of(other, earlier) != requested_pages_of(job, attempt):
+    if requested_pages_of(earlier) != requested_pages_of(attempt):
         return False
     # A deletion blanks the options, but the provider's cache may outlive it.
     return other.erased_at is not None or _cached_options(other) == _cached_options(job)

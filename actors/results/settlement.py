@@ -11,7 +11,6 @@ from actors.context import Context, log
 from actors.results.provider_cache import is_expected_hit, is_possible_hit
 from actors.transitions import apply
 from domain.errors import FAILURES_BEFORE_PARSING, Misconfigured, ProviderBusy, ProviderRejected, Transient
-from domain.job.earlier_releases import decode_parsed_pages
 from domain.job.events import Cost, CostCorrected, CostPending, CostReported
 from domain.job.states import ATTEMPT_FINAL, AttemptState
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
@@ -115,7 +114,7 @@ def settle_late(context: Context, snapshot: Snapshot) -> None:
             bill = Bill(None, failed_before_parsing=job.reason in FAILURES_BEFORE_PARSING)
         else:
             # A result that came as one text does not say how many pages were billed.
-            pages = None if job.parsed_pages is None else decode_parsed_pages(job, attempt)
+            pages = None if job.parsed_pages is None else attempt.parsed_pages
             bill = read_bill(provider_job, parsed_pages=pages, price_varies=has_mixed_prices(job.options))
         snapshot = apply(
             context, snapshot, CostReported(attempt_id=attempt.attempt_id, cost=cost_of(context, attempt, bill))

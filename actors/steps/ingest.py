@@ -142,7 +142,7 @@ def _store(
 ) -> None:
     """Store the result and its files. If its bill is known, the same transaction settles the attempt."""
     job = snapshot.job
-    asked = requested_pages_of(job, attempt)
+    asked = requested_pages_of(attempt)
     try:
         with (
             collect_result(context, job, attempt, result) as fetched,

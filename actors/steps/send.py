@@ -264,7 +264,7 @@ def _claim(
             return None
         plan, found = plan_before_paying(context, job)
         wanted = wanted_pages(job)
-        if ((requested_pages_of(job, attempt) or wanted) & wanted) - plan.buy:
+        if ((requested_pages_of(attempt) or wanted) & wanted) - plan.buy:
             _give_way(context, current, attempt, plan)
             return None
         if found.may_have_abandoned and _identities(_find_abandoned(context, job)) - _identities(checked):

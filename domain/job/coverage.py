@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from uuid import UUID
 
 from domain.job.documents import ParsedPage
-from domain.job.earlier_releases import decode_job, decode_target_pages
 from domain.job.local_kinds import has_local_kind
 from domain.job.offers import Offer, decode_offer
 from domain.job.page_ranges import requested_pages
@@ -36,23 +35,24 @@ class Coverage:
 
 def coverage_of(job: JobRow) -> Coverage:
     """A job's coverage."""
-    return Coverage(wanted_pages(job), PageSet.parse(decode_job(job).get("done_pages", job.done_pages)))
+    return Coverage(wanted_pages(job), PageSet.parse(job.done_pages))
 
 
 def inherited_pages(job: JobRow) -> PageSet | None:
     """The pages that a retry or redo keeps from its document's earlier result. None once it has taken that over."""
-    inherited = decode_job(job).get("inherited_pages", job.inherited_pages)
-    return None if inherited is None else PageSet.parse(inherited)
+    return None if job.inherited_pages is None else PageSet.parse(job.inherited_pages)
 
 
 def offer_of(job: JobRow) -> Offer:
     """What a job's stored result has for other jobs."""
-    return decode_offer(decode_job(job).get("offer", job.offer))
+    return decode_offer(job.offer)
 
 
-def parsed_at_of(job: JobRow) -> datetime | None:
-    """When the oldest of a job's pages was parsed; None if it has none."""
-    return decode_job(job).get("parsed_at", job.parsed_at)
+def sources_of(job: JobRow) -> list[UUID]:
+    """The jobs that a job copied pages from. A copy of no pages, or from before migration 0051, names only one."""
+    if job.copied_from is not None:
+        return [UUID(job_id) for job_id in job.copied_from]
+    return [] if job.reused_from is None else [job.reused_from]
 
 
 def wanted_pages(job: JobRow) -> PageSet:
@@ -117,10 +117,9 @@ def retryable_pages(job: JobRow) -> PageSet:
     return remaining_pages(job) | PageSet.of(job.failed_pages or ())
 
 
-def requested_pages_of(job: JobRow, attempt: AttemptRow) -> PageSet | None:
-    """The pages that a job's attempt asked the provider for. None if they are unknown, as after a restore."""
-    target = decode_target_pages(job, attempt) if attempt.target_pages is None else attempt.target_pages
-    return PageSet.parse(target) or None
+def requested_pages_of(attempt: AttemptRow) -> PageSet | None:
+    """The pages that an attempt asked the provider for. None if they are unknown, as after a restore."""
+    return PageSet.parse(attempt.target_pages) or None
 
 
 def document_numbers(asked: PageSet, pages: Sequence[ParsedPage]) -> dict[int, int]:

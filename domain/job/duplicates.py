@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
+from datetime import timedelta
 from fnmatch import fnmatchcase
 from hashlib import sha256
 from typing import Any, Final, NamedTuple
@@ -16,6 +17,8 @@ from domain.job.states import JobState
 from domain.job.submission import extension
 from domain.settings import Routing, Settings
 
+OLD_REUSE_PERIOD: Final = timedelta(hours=48)
+"""By default, releases up to 0.2.0 copied no pages that were older than this."""
 _DEFAULT_VERSIONS: Final = (None, "latest")
 """They mean the same as omitting the option. The official SDK always sends a version."""
 _USUAL_SPELLINGS: Final = {"jpeg": "jpg", "tif": "tiff", "heif": "heic", "htm": "html"}

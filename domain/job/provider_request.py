@@ -20,7 +20,7 @@ DEFAULT_FAILURE_RATIO: Final = 0.05
 
 def range_of(job: JobRow, attempt: AttemptRow) -> PageSet | None:
     """The range that an open attempt's request names. None if the request is for the whole job."""
-    asked = requested_pages_of(job, attempt)
+    asked = requested_pages_of(attempt)
     # An estimated document's end is unknown, so its first request stands for all of it.
     has_every_page = job.pages_guessed or asked == wanted_pages(job)
     return None if _may_be_whole(job) and has_every_page else asked

@@ -67,7 +67,6 @@ class JobRow(Protocol):
     split: bool
     done_pages: str | None
     inherited_pages: str | None
-    old_remaining_pages: str | None
     fallback_pages: str | None
     paid_pages: int
     partial_bytes: int
@@ -80,8 +79,6 @@ class JobRow(Protocol):
     parsed_at: datetime | None
     retired_key: str | None
     version: int
-    old_own_pages: str
-    old_absent_from: int | None
     copied_pages: int
     copied_from: list[str] | None
     simulated: bool

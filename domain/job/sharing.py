@@ -89,7 +89,7 @@ def known_pages(job: JobRow, other: JobRow, open_attempt: AttemptRow | None, fre
         return []
     known = _stored_pages(job, other, freshness)
     if open_attempt is not None:
-        being_bought = requested_pages_of(other, open_attempt) or needed_pages(other)
+        being_bought = requested_pages_of(open_attempt) or needed_pages(other)
         known.append(KnownPages(job_id=other.job_id, being_bought=being_bought))
     return known
 

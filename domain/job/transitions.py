@@ -18,7 +18,6 @@ from domain.job.callers import Caller
 from domain.job.change import Change, Drift, HistoryEntry, NextCheck, Posting, PostingKind, Snapshot, Stale
 from domain.job.columns import AttemptColumns, JobColumns, ResultColumns
 from domain.job.coverage import offer_of, requested_pages_of
-from domain.job.earlier_releases import decode_job
 from domain.job.follow_ups import STOP_COST_CHECKS_AFTER, FollowUpKind, cost_check_delay, was_reported_free
 from domain.job.local_only import has_local_only_tag, with_local_only_tag
 from domain.job.offers import offer_of_pages
@@ -52,7 +51,6 @@ def decide(snapshot: Snapshot, event: events.Event, now: datetime) -> Change | N
         _rule(event, change)
     except Stale:
         return None
-    change.job = decode_job(snapshot.job) | change.job
     if "message" in change.job:
         change.job["message_code"] = None
     return change
@@ -532,7 +530,7 @@ def _surplus_found(event: events.SurplusFound, change: Change) -> None:
     }
     change.add_attempt(event.new_attempt_id, AttemptState.CANCELLED, why, columns)
     # An empty reservation always fits, and gives the coming bill its place in the ledger.
-    asked = requested_pages_of(change.snapshot.job, attempt) or PageSet()
+    asked = requested_pages_of(attempt) or PageSet()
     _reserve_for(change, event.new_attempt_id, events.Reservation(len(asked) or None, target_pages=str(asked)))
 
 

@@ -213,18 +213,11 @@ def count_reopenings(attempt: Attempt, code: str) -> int:
     """How often an attempt was reopened because of an error with this reason code."""
     with reading():
         steps = _TRANSITIONS_TO.rows(attempt.job_id, attempt.attempt_id, AttemptState.OPEN)
-    return sum(_code_of(step) == code for step in steps)
-
-
-def _code_of(step: History) -> str | None:
-    # Rows from before migration 0032 have only the text that was written then.
-    if step.code is None and step.why.startswith("the uploaded file is gone"):
-        return FILE_GONE
-    return step.code
+    return sum(step.code == code for step in steps)
 
 
 _TRANSITIONS_TO: Final[Prepared[History]] = Prepared(
-    lambda job_id, attempt_id, state: History.select(History.at, History.why, History.code).where(
+    lambda job_id, attempt_id, state: History.select(History.at, History.code).where(
         History.job_id == job_id, History.attempt_id == attempt_id, History.after == state
     ),
     *(History.job_id, History.attempt_id, History.after),

@@ -123,7 +123,7 @@ def _shared_jobs_of_same_user(job: Job, settings: Settings) -> Sequence[Job]:
     # A job that an earlier release has priced lacks the key. Most files are uploaded under their own name.
     shared_key = job.shared_key or work_keys_of(job, settings, document.filename).shared
     is_own = (Document.user_id == document.user_id) & (Job.tenant == job.tenant)
-    query = Job.select().join(Document).where(_is_about(Job, shared_key), _offer_key(Job) > _NO_OFFER, is_own)
+    query = Job.select().join(Document).where(_is_about(Job, shared_key), Job.offer_key > _NO_OFFER, is_own)
     with reading():
         return list(query.order_by(Job.created_at.desc(), Job.job_id).limit(MAX_SHARED_JOBS))
 
@@ -174,8 +174,8 @@ def _offer_keys(work_key: Any) -> Any:
 
     def first_after(previous: Any) -> Any:
         job: Any = Job.alias()
-        later = job.select(_offer_key(job)).where(_is_about(job, work_key), _offer_key(job) > previous)
-        return later.order_by(_offer_key(job)).limit(_ONE)
+        later = job.select(job.offer_key).where(_is_about(job, work_key), job.offer_key > previous)
+        return later.order_by(job.offer_key).limit(_ONE)
 
     keys: Any = Select(columns=[first_after(_NO_OFFER)]).cte("offer_keys", recursive=True, columns=["offer_key"])
     following = Select(from_list=[keys], columns=[first_after(keys.c.offer_key)])
@@ -185,8 +185,8 @@ def _offer_keys(work_key: Any) -> Any:
 def _newest_offers(work_key: Any, offer_keys: Any) -> Any:
     """For each offer key, the job with the newest parse. Of its copies, the first is the one that bought it."""
     job: Any = Job.alias()
-    same = job.select(job.job_id).where(_is_about(job, work_key), _offer_key(job) == offer_keys.c.offer_key)
-    newest = same.order_by(fn.coalesce(job.newest_parse_at, job.finished_at).desc(), job.created_at).limit(_ONE)
+    same = job.select(job.job_id).where(_is_about(job, work_key), job.offer_key == offer_keys.c.offer_key)
+    newest = same.order_by(job.newest_parse_at.desc(), job.created_at).limit(_ONE)
     return Select(from_list=[offer_keys], columns=[newest])
 
 
@@ -209,10 +209,6 @@ def _is_about(job: Any, work_key: Any) -> Any:
     """Whether a job does this work, or retires its results."""
     key = fn.coalesce(job.work_key, job.retired_key)
     return (key == work_key) & key.is_null(False)
-
-
-def _offer_key(job: Any) -> Any:
-    return fn.coalesce(job.offer_key, job.parsed_sha256.concat(job.old_own_pages).concat(job.provenance))
 
 
 def _is_incomplete(job: Any, work_key: Any) -> Any:
@@ -271,7 +267,7 @@ def jobs_with_offers(jobs: Sequence[Job]) -> set[UUID]:
 def _with_offers(job_count: int) -> Prepared[tuple[UUID]]:
     def build(*job_ids: Any) -> Any:
         other: Any = Job.alias()
-        has_offer = _is_about(other, Job.work_key) & (_offer_key(other) > _NO_OFFER) & (other.job_id != Job.job_id)
+        has_offer = _is_about(other, Job.work_key) & (other.offer_key > _NO_OFFER) & (other.job_id != Job.job_id)
         first_offer = other.select(other.job_id).where(has_offer).limit(_ONE)
         return Job.select(Job.job_id).where(Job.job_id.in_(job_ids), Expression(first_offer, OP.IS_NOT, None)).tuples()
 

@@ -14,8 +14,7 @@ from typing import Final
 
 from domain.errors import NotFound, ParsegateError, ResultLost
 from domain.job.coverage import is_spreadsheet, needed_pages, offer_of, pages_from, result_provenance, wanted_pages
-from domain.job.duplicates import old_work_keys, work_key_for
-from domain.job.earlier_releases import OLD_REUSE_PERIOD
+from domain.job.duplicates import OLD_REUSE_PERIOD, old_work_keys, work_key_for
 from domain.job.events import WorkKeyUpgraded
 from domain.job.offers import Offer, Parse
 from domain.job.page_sets import PageSet

@@ -22,7 +22,6 @@ from domain.job.fallback import has_mock_pages
 from domain.job.states import JobState, Provenance
 from domain.money.prices import Prices
 from domain.money.savings import (
-    PROVIDER_CACHE,
     PageOrigins,
     Request,
     Saving,
@@ -56,21 +55,19 @@ def record_job(job: Job, *, cost_change: int, prices: Prices | None, now: dateti
         _enter(job, now, cost_change)
 
 
-def predict_saving(
-    request: Request, pages: PageOrigins, count: PageCount | None, prices: Prices, work_key: str | None
-) -> Saving:
+def predict_saving(request: Request, pages: PageOrigins, count: PageCount | None, prices: Prices) -> Saving:
     """What the job for a request would report if it were submitted now. For `count`, see `price_of_free_pages`."""
     with reading():
-        bill, _ = _find_bill(request, request.sent_at, work_key, lock=False)
+        bill, _ = _find_bill(request, request.sent_at, lock=False)
         if bill.job_id is not None:
             return Saving()
         return _price_of_free_pages(request, pages, count, prices).less(bill.spent)
 
 
-def is_repeat(request: Request, work_key: str | None, tenant: str) -> bool:
+def is_repeat(request: Request, tenant: str) -> bool:
     """Whether the provider's cache would serve a request now, after a job of the tenant that is not private."""
     with reading():
-        bill, _ = _find_bill(request, request.sent_at, work_key, lock=False)
+        bill, _ = _find_bill(request, request.sent_at, lock=False)
         first = None if bill.job_id is None else Job.get_or_none(Job.job_id == bill.job_id)
     return first is not None and first.tenant == tenant and not first.is_private
 
@@ -109,7 +106,7 @@ def _enter(
     has_free_pages = job.copied_pages or job.local_pages
     is_done = not has_free_pages and add_to(_new_bill(request, now), is_stored=False)
     while not is_done:
-        bill, is_stored = _find_bill(request, now, job.work_key, lock=True)
+        bill, is_stored = _find_bill(request, now, lock=True)
         is_done = add_to(bill, is_stored=is_stored)
 
 
@@ -166,11 +163,11 @@ def _save(bill: DirectBill, before: dict[str, Any] | None) -> bool:
 # Finding a request's bill
 
 
-def _find_bill(request: Request, now: datetime, work_key: str | None, *, lock: bool) -> tuple[DirectBill, bool]:
+def _find_bill(request: Request, now: datetime, *, lock: bool) -> tuple[DirectBill, bool]:
     """The bill that covers a request, and whether it is stored already. Only a quote needs no `lock`."""
     bill = last = (_LOCK_LAST if lock else _LAST).first(request.key)
     if last is None:
-        return _first_bill(request, now, work_key), False
+        return _new_bill(request, now), False
     if lock and request.sent_at < last.sent_at:  # A later request has overtaken this one.
         bill = (_LOCK_OPENED_AT if request.disables_cache else _LOCK_CACHED_AT).first(request.key, request.sent_at)
     if bill is not None and _covers(bill, request):
@@ -182,18 +179,6 @@ def _covers(bill: DirectBill, request: Request) -> bool:
     if request.disables_cache:
         return request.sent_at == bill.sent_at  # It is always billed, so only its own bill does.
     return request.sent_at < bill.cached_until
-
-
-def _first_bill(request: Request, now: datetime, work_key: str | None) -> DirectBill:
-    """A request's first bill. It belongs to another job if an earlier release completed one for it recently."""
-    released = [] if work_key is None else _RELEASED_JOBS.rows(work_key, request.sent_at - PROVIDER_CACHE)
-    for other in released:
-        if _has_reported_saving(other) and _request_of(other).key == request.key:
-            bill = _new_bill(_request_of(other), other.finished_at or now)
-            bill.job_id = other.job_id
-            if _covers(bill, request):
-                return bill
-    return _new_bill(request, now)
 
 
 def _new_bill(request: Request, now: datetime, last: DirectBill | None = None) -> DirectBill:
@@ -228,13 +213,6 @@ def _locked(query: Any) -> Any:
     return query.for_update() if is_postgres() else query
 
 
-def _released_jobs(work_key: Any, since: Any) -> Any:
-    """The jobs for some work that an earlier release has ended since a time. They have no stored coverage."""
-    key = fn.coalesce(Job.work_key, Job.retired_key)  # Literally as in the index `job_by_offer`.
-    query = Job.select(Job, Document).join(Document).where(key == work_key, key.is_null(False))
-    return query.where(Job.done_pages.is_null(), Job.finished_at > since)
-
-
 _UPDATE: Final = PreparedUpdate(
     DirectBill,
     lambda key, number: (DirectBill.request_key == key) & (DirectBill.number == number),
@@ -245,7 +223,6 @@ _LAST: Final[Prepared[DirectBill]] = Prepared(_last, DirectBill.request_key)
 _LOCK_LAST: Final[Prepared[DirectBill]] = Prepared(lambda key: _locked(_last(key)), DirectBill.request_key)
 _LOCK_CACHED_AT: Final[Prepared[DirectBill]] = Prepared(_lock_cached_at, DirectBill.request_key, DirectBill.sent_at)
 _LOCK_OPENED_AT: Final[Prepared[DirectBill]] = Prepared(_lock_opened_at, DirectBill.request_key, DirectBill.sent_at)
-_RELEASED_JOBS: Final[Prepared[Job]] = Prepared(_released_jobs, Job.work_key, Job.finished_at)
 
 
 # What a job asked for and got

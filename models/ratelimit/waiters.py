@@ -63,9 +63,7 @@ def begin_wait(group: EndpointGroup, job_id: UUID | None, opening: Opening) -> N
 
 def end_wait(job_id: UUID) -> None:
     """Clear the message that `begin_wait` set."""
-    # Rows from before migration 0032 have no code, only the text of that release.
-    was_waiting = (Job.message_code == RATE_LIMITED) | Job.message.startswith("waits for its ")
-    Job.update(**message_columns(None)).where(Job.job_id == job_id, was_waiting).execute()
+    Job.update(**message_columns(None)).where(Job.job_id == job_id, Job.message_code == RATE_LIMITED).execute()
 
 
 def wake_senders(due_at: datetime, job_id: UUID | None = None) -> None:

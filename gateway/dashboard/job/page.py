@@ -13,7 +13,7 @@ import falcon
 import falcon.asgi
 
 from domain.errors import ResultLost
-from domain.job.coverage import has_readable_result, parsed_at_of, remaining_pages, retryable_pages, shows_result
+from domain.job.coverage import has_readable_result, remaining_pages, retryable_pages, shows_result
 from domain.job.fallback import is_fallback
 from domain.job.local_kinds import has_local_kind
 from domain.job.local_only import has_local_only_tag
@@ -109,7 +109,7 @@ class JobPage(Page):
         state, may_change = job.state, viewer.bearer.has_scope(TokenScope.SUBMIT)
         is_own = viewer.bearer.user_id in (None, job.document.user_id)
         has_gaps = state is JobState.COMPLETED and source.job_id == job.job_id and bool(retryable_pages(job))
-        parsed_at = parsed_at_of(source) if source.copied_pages and shows_result(source) else None
+        parsed_at = source.parsed_at if source.copied_pages and shows_result(source) else None
         last = latest_job(job.document_id) or job
         may_resubmit = may_change and is_own and last.job_id == job.job_id and job.reason not in REFUSED_SUBMISSIONS
         may_retry = may_resubmit and (state in WITHOUT_RESULT or has_gaps)

@@ -12,8 +12,7 @@ from pydantic import Field
 
 from domain.errors import RequestRejected
 from domain.job.callers import Caller
-from domain.job.coverage import parsed_at_of, remaining_pages, shows_result
-from domain.job.earlier_releases import sources_of
+from domain.job.coverage import remaining_pages, shows_result, sources_of
 from domain.job.encoded_text import is_encoded_text
 from domain.job.fallback import is_fallback
 from domain.job.local_version import has_outdated_pages, local_version_of
@@ -242,7 +241,7 @@ class JobResponse(ResponseModel):
             updated_at=job.updated_at,
             finished_at=job.finished_at,
             kept_until=_kept_until(job, settings),
-            parsed_at=parsed_at_of(job) if has_result else None,
+            parsed_at=job.parsed_at if has_result else None,
             # A partial result's files are replaced as it grows, so their path is not published.
             parsed_path=job.parsed_path if job.state == JobState.COMPLETED else None,
             parsed_sha256=job.parsed_sha256 if job.state == JobState.COMPLETED else None,

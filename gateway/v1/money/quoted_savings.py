@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from domain.job.duplicates import work_key_for
 from domain.job.submission import Submission
 from domain.money.savings import PageOrigins, Request, Saving, price_of_free_pages
 from domain.settings import Mode, Settings
@@ -16,7 +15,6 @@ class SavingPredictor:
     """Takes the documents of one quote in turn, as if each were submitted after the one before."""
 
     def __init__(self, settings: Settings, submission: Submission, mode: Mode, now: datetime) -> None:
-        self._settings = settings
         self._submission = submission
         self._mode = mode
         self._now = now
@@ -35,18 +33,14 @@ class SavingPredictor:
         if document.sha256 in self._seen and not request.disables_cache:
             return Saving()
         self._seen.add(document.sha256)
-        return predict_saving(request, pages, count, self._prices, self._work_key(document))
+        return predict_saving(request, pages, count, self._prices)
 
     def is_repeat(self, document: Counted) -> bool:
         """Whether the provider would serve the tenant's request again for free. A private token is never told."""
         if document.sha256 is None or self._submission.is_private:
             return False
-        return is_repeat(self._request(document), self._work_key(document), self._submission.tenant)
+        return is_repeat(self._request(document), self._submission.tenant)
 
     def _request(self, document: Counted) -> Request:
         tier, options = self._submission.tier, self._submission.options
         return Request(content_sha256=document.sha256 or "", tier=tier, options=options, sent_at=self._now)
-
-    def _work_key(self, document: Counted) -> str | None:
-        tier, options, tenant = self._submission.tier, self._submission.options, self._submission.tenant
-        return work_key_for(self._settings, document.sha256 or "", document.upload_name, tier, options, tenant)

@@ -23,18 +23,14 @@ from tests.support.provider.proxy import PARSE, answering
 from tests.support.provider.scenarios import world_with_hooks
 
 
-@pytest.mark.parametrize(
-    "stored",
-    [{"why": "any other wording"}, {"why": "the uploaded file is gone: 404", "code": None}],
-    ids=["reworded", "before migration"],
-)
-def test_reuploads_are_limited_whatever_the_history_text(hooks, simulator, tmp_path, stored):
+def test_reuploads_are_limited_whatever_the_history_text(hooks, simulator, tmp_path):
     with world_with_hooks(hooks, simulator, tmp_path, "sqlite") as world:
         hooks.on_request = answering("POST", PARSE, 404)
         job = world.submit_sample()
         world.drain()
         for _ in range(MAX_MISSING_FILE_REUPLOADS):
-            History.update(**stored).where(History.after == AttemptState.OPEN, History.before.is_null(False)).execute()
+            is_reopening = (History.after == AttemptState.OPEN) & History.before.is_null(False)
+            History.update(why="any other wording").where(is_reopening).execute()
             assert records.get_job(job.job_id).state == JobState.RESERVED
             upload_file(world.services, get_snapshot(job.job_id))
             start_parse(world.services, get_snapshot(job.job_id))
@@ -62,14 +58,9 @@ def rate_limited(request, tmp_path):
         yield records.get_job(job_id), grant
 
 
-@pytest.mark.parametrize(
-    "stored",
-    [{"message": "any other wording"}, {"message": "waits for its create slot at 12:00:00 UTC", "message_code": None}],
-    ids=["reworded", "before migration"],
-)
-def test_a_permit_clears_the_rate_limit_message(rate_limited, stored):
+def test_a_permit_clears_the_rate_limit_message(rate_limited):
     _, grant = rate_limited
-    Job.update(**stored).execute()
+    Job.update(message="any other wording").execute()
     assert grant() is None
 
 

@@ -64,7 +64,8 @@ def in_threads(count: int, work: Callable[[int], Any]) -> list[Any]:
 
 
 def test_the_tables_are_those_of_the_migrations(state: str) -> None:
-    assert set(TABLES) == {table for table in Base.__subclasses__() if table.__module__.startswith("models.")}
+    defined = {table for table in Base.__subclasses__() if table.__module__.startswith("models.")}
+    assert set(TABLES) == {table for table in defined if not table.__module__.startswith("models.migrations.")}
     for table in TABLES:
         name = table._meta.table_name
         columns = {column.name: column for column in database.get_columns(name)}

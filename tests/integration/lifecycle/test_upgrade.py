@@ -14,7 +14,9 @@ from domain.job.states import JobState
 from models.admin.tokens import TokenScope
 from models.db.database import close_connection, database, open_database, transaction
 from models.jobs import records
+from models.jobs.attempts import FILE_GONE
 from models.migrations import migrate, steps
+from models.ratelimit.waiters import RATE_LIMITED
 from models.storage.store import Store
 from models.storage.usage import used_bytes
 from models.tables import Document, Job
@@ -26,18 +28,22 @@ RELEASED = json.loads(Path(__file__).with_name("release_0_1.json").read_text())
 RELEASED_SCHEMA = 28
 
 
+def write_released_rows(url):
+    open_database(url)
+    migrate(steps()[:RELEASED_SCHEMA])
+    with transaction():
+        for table, rows in RELEASED["rows"].items():
+            for row in rows:
+                places = ", ".join([database.param] * len(row))
+                # As text, which PostgreSQL converts to each column's type.
+                values = [str(value) for value in row.values()]
+                database.execute_sql(f"INSERT INTO {table} ({', '.join(row)}) VALUES ({places})", values)
+
+
 @pytest.fixture(params=KINDS)
 def upgraded(request, tmp_path):
     with database_of(request.param, tmp_path) as url:
-        open_database(url)
-        migrate(steps()[:RELEASED_SCHEMA])
-        with transaction():
-            for table, rows in RELEASED["rows"].items():
-                for row in rows:
-                    places = ", ".join([database.param] * len(row))
-                    # As text, which PostgreSQL converts to each column's type.
-                    values = [str(value) for value in row.values()]
-                    database.execute_sql(f"INSERT INTO {table} ({', '.join(row)}) VALUES ({places})", values)
+        write_released_rows(url)
         for path, text in RELEASED["files"].items():
             Store(str(tmp_path / "store")).write_bytes(path, text.encode())
         migrate()
@@ -78,6 +84,19 @@ def test_a_migrated_deferred_job_is_estimated_again_and_completes(upgraded, simu
         world.ahead = max(timedelta(), deferred.updated_at - world.now())
         job = world.run_until(deferred)
         assert (job.state, job.page_count["pages"], world.stats()["jobs_created"]) == (JobState.COMPLETED, 1, 1)
+
+
+@pytest.mark.both_databases
+@pytest.mark.parametrize("kind", KINDS)
+def test_sentences_from_before_reason_codes_get_their_codes(kind, tmp_path):
+    with database_of(kind, tmp_path) as url:
+        write_released_rows(url)
+        database.execute_sql("UPDATE job SET message = 'waits for its create slot at 12:00:00 UTC'")
+        database.execute_sql("UPDATE history SET why = 'the uploaded file is gone: 404'")
+        migrate()
+        assert job_of("waiting.txt").message_code == RATE_LIMITED
+        assert {step.code for step in records.history(job_of("waiting.txt").job_id)} == {FILE_GONE}
+        close_connection()
 
 
 def test_existing_files_count_as_storage_until_they_are_deleted(upgraded, tmp_path):

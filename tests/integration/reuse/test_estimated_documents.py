@@ -3,14 +3,19 @@
 import pytest
 
 from domain.job.documents import PageCount
+from models.migrations.old_rows import convert_job
 from models.tables import Job
 from parsegate_local.pool import ParserPool
+from tests.support.job_rows import as_old_job
 from tests.support.money import pdf
 from tests.support.page_ranges import daily_budget, page_numbers, run, select, submit
 from tests.support.provider.changed_pages import omitting
 
-WITHOUT_OFFER = {"done_pages": None, "offer": None, "offer_key": None, "newest_parse_at": None}
-"""As in the rows of earlier releases."""
+
+def convert(job_id, **old_columns):
+    """Give a job the offer that the migration `old_rows` gives one of an earlier release."""
+    columns = convert_job(as_old_job(Job.get_by_id(job_id), **old_columns))
+    Job.update(**columns).where(Job.job_id == job_id).execute()
 
 
 @pytest.fixture(autouse=True)
@@ -57,16 +62,14 @@ def test_an_earlier_releases_empty_answer_in_the_middle_is_not_the_documents_end
     hooks.on_response = omitting(2)
     content = pdf(4)
     run(site, submit(site, content))
-    second = Job.job_id == run(site, submit(site, content))["job_id"]
-    Job.update(**WITHOUT_OFFER, old_remaining_pages="", old_absent_from=2).where(second).execute()
+    convert(run(site, submit(site, content))["job_id"], remaining_pages="", absent_from=2)
     assert page_numbers(site, run(site, submit(site, content))["job_id"]) == [1, 3, 4]
 
 
 @pytest.mark.slow
 def test_the_end_of_an_earlier_releases_selection_is_not_the_documents_end(site):
     content = pdf(6)
-    run(site, select(site, content, "1-2"))
-    Job.update(**WITHOUT_OFFER).execute()
+    convert(run(site, select(site, content, "1-2"))["job_id"])
     run(site, select(site, content, "1-4"))
     job = run(site, submit(site, content))
     assert (page_numbers(site, job["job_id"]), site.world.stats()["credits_billed"]) == ([*range(1, 7)], 6)

@@ -5,7 +5,6 @@ import pytest
 from domain.money.amounts import Millicredits
 from domain.settings import Mode
 from models.admin.tokens import TokenScope
-from models.service_tables import DirectBill
 from models.tables import Attempt, Job
 from tests.support import arrange
 from tests.support.dashboard import dashboard_page
@@ -168,29 +167,17 @@ def test_one_quote_for_two_equal_files_predicts_one_saving(both):
     assert quoted["saved_credits"] == quoted["routing_saved_credits"] == 20
 
 
-@pytest.mark.parametrize(("hours", "saved"), [(47, 0), (50, 20)])
-def test_a_job_of_an_earlier_release_counts_as_a_request(both, hours, saved):
-    easy = mixed_pdf("pp")
-    both.send(easy, routing="auto")
-    DirectBill.delete().execute()
-    Job.update(routing_saved=20_000, done_pages=None).execute()
-    both.wait(hours)
-    assert both.send(easy, routing="auto")["saved_credits"] == saved
-    assert both.saved() == both.difference()
-
-
 def test_a_redo_does_not_repeat_the_saving_that_an_earlier_release_stored(both):
     site = both.site
     site.gateway.client(TokenScope.ADMIN)
     site.world.mode = Mode.MOCK
     run(site, submit(site, BOOK, tier="agentic", routing="auto"))
-    Job.update(routing_saved=20_000, done_pages=None).execute()
+    Job.update(routing_saved=20_000).execute()
     site.world.mode = Mode.REAL
     [redo] = site.http.post("/v1/redo", json={"provenance": "mock"}).raise_for_status().json()["jobs"]
     assert run(site, redo["job_id"])["credits"] == 10
     both.send_directly(BOOK)
     assert both.usage().json()["saved_credits"] == both.difference() == 20
-    assert both.send(BOOK, routing="auto")["saved_credits"] == 0
 
 
 @pytest.mark.slow

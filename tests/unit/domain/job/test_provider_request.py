@@ -4,7 +4,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from domain.job.coverage import requested_pages_of
 from domain.job.page_sets import PageSet
 from domain.job.provider_options import MIN_PAGE_FAILURE_RATIO, to_provider_options
 from domain.job.provider_request import options_for_range, range_of
@@ -46,8 +45,3 @@ def test_as_many_pages_may_fail_in_a_range_as_in_the_whole_document(pages, faile
 def test_a_request_names_its_range_unless_it_is_for_the_whole_job(columns, asked, is_whole):
     named = range_of(job_row(**columns), SimpleNamespace(target_pages=asked))
     assert named == (None if is_whole else PageSet.parse(asked))
-
-
-def test_an_attempt_of_an_earlier_release_asked_for_the_selection_up_to_its_limit():
-    attempt = SimpleNamespace(target_pages=None, page_limit=2)
-    assert requested_pages_of(job_row("5-8"), attempt) == PageSet.parse("5-6")

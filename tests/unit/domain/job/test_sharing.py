@@ -6,13 +6,11 @@ from uuid import UUID
 
 import pytest
 
-from domain.job.coverage import Coverage, offer_of, parsed_at_of
-from domain.job.earlier_releases import sources_of
+from domain.job.coverage import Coverage
 from domain.job.offers import Parse, Sharing, offer_of_pages
 from domain.job.page_sets import PageSet
 from domain.job.plan import KnownPages, plan
 from domain.job.sharing import Freshness, can_share, failures_to_share, known_pages
-from domain.job.states import JobState, Provenance
 from tests.support.job_rows import job_row
 
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
@@ -96,54 +94,3 @@ def test_the_newest_parse_of_a_page_is_copied():
     older = KnownPages(job_id=A, stored=pages("1-3"), parsed_at=NOW - SECOND)
     newer = KnownPages(job_id=B, stored=pages("2"), parsed_at=NOW)
     assert plan(Coverage(pages("1-3")), [older, newer]).copy == {A: pages("1,3"), B: pages("2")}
-
-
-def released_job(selection=None, **columns):
-    """A completed job as the releases that stored no offer wrote it."""
-    completed = {
-        "done_pages": None,
-        "state": JobState.COMPLETED,
-        "provenance": Provenance.REAL,
-        "parsed_path": "result",
-        "parsed_pages": 4,
-        "archive_bytes": 1,
-        "warnings": [],
-        "created_at": NOW - SECOND,
-        "finished_at": NOW,
-        "updated_at": NOW + TWO_DAYS,
-    }
-    return job_row(selection, **completed | columns)
-
-
-@pytest.mark.parametrize(
-    ("columns", "offered"),
-    [
-        ({}, "1-4"),
-        ({"truncated": True}, ""),
-        ({"state": JobState.CANCELLED}, ""),
-        ({"provenance": Provenance.MOCK}, ""),
-        ({"local_pages": 1}, ""),
-        ({"fallback_pages": "2"}, ""),
-        ({"selection": "5-8"}, ""),
-        ({"selection": "5-8", "old_remaining_pages": ""}, "5-8"),
-        ({"old_remaining_pages": "", "old_own_pages": "3-4"}, "3-4"),
-        ({"old_remaining_pages": "", "old_own_pages": "3-4", "copied_pages": 2}, "1-4"),
-        ({"old_remaining_pages": "", "old_own_pages": "3-4", "copied_pages": 2, "redoes": A}, "3-4"),
-    ],
-    ids=str,
-)
-def test_a_job_of_an_earlier_release_offers_the_pages_that_are_provably_the_providers(columns, offered):
-    assert offer_of(released_job(**columns)).pages == pages(offered)
-
-
-def test_the_pages_of_an_earlier_release_are_never_taken_for_newer_than_they_are():
-    copy = released_job(reused_from=A)
-    assert parsed_at_of(released_job()) == NOW
-    assert parsed_at_of(copy) == copy.created_at - TWO_DAYS
-    assert (sources_of(released_job()), sources_of(copy)) == ([], [A])
-
-
-@pytest.mark.parametrize(("parsed_pages", "absent_from"), [(4, 5), (6, None)])
-def test_an_earlier_release_may_have_taken_a_blank_range_for_the_documents_end(parsed_pages, absent_from):
-    job = released_job(old_remaining_pages="", old_own_pages="1-4", old_absent_from=5, parsed_pages=parsed_pages)
-    assert offer_of(job).absent_from == absent_from
