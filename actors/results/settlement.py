@@ -16,7 +16,7 @@ from domain.job.states import ATTEMPT_FINAL, AttemptState
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
 from domain.money.budgets import parse_budget_key
 from domain.money.pricing import has_mixed_prices
-from domain.money.settlement import Bill, decide_settlement
+from domain.money.settlement import Bill, decide_settlement, reserved_for_own_pages
 from llamaparse.provider import JobStatus, Provider, ProviderJob
 from models.jobs import attempts
 from models.jobs.snapshot import Snapshot, locked
@@ -65,7 +65,7 @@ def cost_of(context: Context, attempt: Attempt, bill: Bill) -> Cost | CostPendin
     prices = past_prices(context.settings, since)
     settled = decide_settlement(
         bill,
-        reserved=_reserved_for_own_pages(attempt),
+        reserved=reserved_for_own_pages(attempt.estimate, attempt.page_limit, attempt.page_price),
         page_price=None if attempt.page_price is None else Millicredits(attempt.page_price),
         overdue=now >= since + timedelta(seconds=context.settings.usage_wait_seconds),
         tier_prices=[
@@ -91,13 +91,6 @@ def _is_under_a_limit(context: Context, attempt: Attempt) -> bool:
     keys = [parse_budget_key(reservation.budget) for reservation in reservations]
     balances = budgets.find_balances(keys, context.clock(), context.settings.budget_timezone)
     return any(balance.amount is not None for balance in balances)
-
-
-def _reserved_for_own_pages(attempt: Attempt) -> Millicredits:
-    """The part of an attempt's reservation that is for its own pages. The rest covers the job's later ranges."""
-    if attempt.page_limit and attempt.page_price:
-        return Millicredits(min(attempt.estimate, attempt.page_limit * attempt.page_price))
-    return Millicredits(attempt.estimate)
 
 
 def settle_late(context: Context, snapshot: Snapshot) -> None:

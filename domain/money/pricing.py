@@ -23,6 +23,7 @@ __all__ = [
     "Terms",
     "billable_pages",
     "check_options",
+    "costs_tier_price",
     "count_target_pages",
     "has_mixed_prices",
     "parse_target_pages",
@@ -155,6 +156,12 @@ def has_mixed_prices(options: Mapping[str, Any]) -> bool:
     """Return whether the options let the provider bill individual pages at different prices."""
     processing = options.get("processing_options") or {}
     return bool(_auto_rules(processing)) or _is_optimized(processing) or processing.get("forms") == "enrich"
+
+
+def costs_tier_price(options: Mapping[str, Any]) -> bool:
+    """Return whether every page costs just its tier's price, without a surcharge."""
+    processing = options.get("processing_options") or {}
+    return not has_mixed_prices(options) and processing.get("confidence_score_effort") != "high"
 
 
 def _auto_rules(processing: Mapping[str, Any]) -> list[Any]:

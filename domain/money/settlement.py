@@ -75,6 +75,13 @@ class Settlement:
     drift: DriftKind | None
 
 
+def reserved_for_own_pages(reserved: int, page_limit: int | None, page_price: int | None) -> Millicredits:
+    """The part of an attempt's reservation that is for its own pages. The rest covers the job's later ranges."""
+    if page_limit and page_price:
+        return Millicredits(min(reserved, page_limit * page_price))
+    return Millicredits(reserved)
+
+
 def decide_settlement(
     bill: Bill,
     *,

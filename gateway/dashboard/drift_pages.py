@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from decimal import Decimal
-from typing import Any
+from typing import Any, Final
 
 import falcon.asgi
 
 from domain.errors import RequestRejected
 from domain.money.amounts import Unit, parse_amount
-from gateway.dashboard.drift_view import DRIFTS_PATH, drift_view, open_drift_views
+from domain.money.discrepancies import advice_for
+from domain.money.settlement import DriftKind
+from gateway.dashboard.drift_view import DRIFTS_PATH, MAX_DRIFTS, drift_view
 from gateway.dashboard.form_errors import FieldChecks, only_field
 from gateway.dashboard.frame import Page, PageLoader, redirect
 from gateway.dashboard.money import Formatter, Viewer
@@ -18,11 +20,17 @@ from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import validate_object
+from gateway.http.parameters import BoolParameter, IntParameter
 from gateway.http.threads import run_in
 from gateway.resource import requires
 from gateway.v1.money.drifts import MAX_EXPLANATION_LENGTH, DriftService, Explanation
 from models.admin.tokens import TokenScope
 from models.money import drifts
+from models.money.wrong_prices import by_drift, find_wrong_prices
+
+EXPLAINED: Final = BoolParameter("explained", "List the explained discrepancies instead of the open ones.")
+BEFORE: Final = IntParameter("before", "The last discrepancy of the previous page.", default=0, maximum=10**17)
+SAME_PRICE: Final = BoolParameter("same_price", "Start with the explanation covering all bills at this price.")
 
 
 class DriftsPage(Page):
@@ -30,11 +38,23 @@ class DriftsPage(Page):
 
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        await self._render_page(req, resp, "drifts.html", _load_drifts)
+        is_explained = EXPLAINED.parse(req)
+        before = BEFORE.parse(req) or None
 
+        def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+            rows = drifts.list_drifts(MAX_DRIFTS + 1, is_explained=is_explained, before=before, reach=viewer.reach)
+            wrong_prices = [] if is_explained else find_wrong_prices(viewer.reach)
+            current = formatter.settings.prices_at(formatter.now)
+            return {
+                "drifts": [drift_view(row, formatter) for row in rows[:MAX_DRIFTS]],
+                "wrong_prices": [(price, price.advice(current)) for price in wrong_prices],
+                "is_explained": is_explained,
+                "is_later": before is not None,
+                "more": rows[MAX_DRIFTS - 1].drift_id if len(rows) > MAX_DRIFTS else None,
+                "whose": viewer.description,
+            }
 
-def _load_drifts(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-    return {"drifts": open_drift_views(viewer, formatter), "whose": viewer.description}
+        await self._render_page(req, resp, "drifts.html", load)
 
 
 class DriftPage(Page):
@@ -47,7 +67,8 @@ class DriftPage(Page):
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
         """Show a discrepancy, with the explanation form for an admin."""
-        await self._render_page(req, resp, "drift.html", _drift_loader(drift_id, {}))
+        fields = {"same_price": "on"} if SAME_PRICE.parse(req) else {}
+        await self._render_page(req, resp, "drift.html", _drift_loader(drift_id, fields))
 
     @requires(TokenScope.ADMIN)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
@@ -66,14 +87,22 @@ class DriftPage(Page):
 def _drift_loader(drift_id: int, fields: Mapping[str, str]) -> PageLoader:
     def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         row = drifts.get_drift(drift_id, reach=viewer.reach)
-        context = {"drift": drift_view(row, formatter), "may_explain": viewer.is_admin}
-        return {**context, "fields": fields, "most_words": MAX_EXPLANATION_LENGTH}
+        wrong_price = by_drift(find_wrong_prices(viewer.reach)).get(drift_id)
+        return {
+            "drift": drift_view(row, formatter),
+            "wrong_price": wrong_price,
+            "advice": advice_for(DriftKind(row.kind), wrong_price, formatter.settings.prices_at(formatter.now)),
+            "may_explain": viewer.is_admin,
+            "may_correct": row.attempt.assumed or drifts.is_manually_explained(row),
+            "fields": fields,
+            "most_words": MAX_EXPLANATION_LENGTH,
+        }
 
     return load
 
 
 def _parse_explanation(fields: Mapping[str, str]) -> Explanation:
-    body: dict[str, object] = {"explanation": fields.get("explanation", "")}
+    body: dict[str, object] = {"explanation": fields.get("explanation", ""), "same_price": "same_price" in fields}
     checks = FieldChecks()
     with checks.field("explanation"):
         explanation = validate_object(Explanation, body)

@@ -7,8 +7,11 @@ from dataclasses import dataclass
 from typing import Final
 from uuid import UUID
 
+from domain.money.amounts import format_credits_with_unit
+from domain.money.discrepancies import ExpectedPrice
 from domain.money.settlement import DriftKind
-from gateway.dashboard.money import Amount, Formatter, Viewer
+from gateway.dashboard.money import Amount, Formatter
+from gateway.dashboard.words.labels import counted, words
 from models.money import drifts
 from models.tables import Drift
 
@@ -27,7 +30,7 @@ DRIFT_LABELS: Final[Mapping[DriftKind, str]] = {
 
 @dataclass(frozen=True)
 class DriftView:
-    """A billing discrepancy formatted for display."""
+    """A billing discrepancy formatted for display. `basis` says how the expected price is made up."""
 
     drift_id: int
     kind: str
@@ -35,7 +38,11 @@ class DriftView:
     filename: str | None
     tenant: str
     priced: Amount
+    expected: Amount
+    is_maximum: bool
+    basis: str
     billed: Amount | None
+    difference: Amount | None
     settled: Amount | None
     is_assumed: bool
     at: str
@@ -44,15 +51,15 @@ class DriftView:
     explanation: str | None
 
 
-def open_drift_views(viewer: Viewer, formatter: Formatter) -> list[DriftView]:
-    """Return the newest unexplained discrepancies that a viewer can see, at most `MAX_DRIFTS`."""
-    found = drifts.list_drifts(MAX_DRIFTS, reach=viewer.reach)
-    return [drift_view(drift, formatter) for drift in found]
+def job_drift_views(job_id: UUID, formatter: Formatter) -> list[DriftView]:
+    """Return a job's discrepancies, including the explained ones."""
+    return [drift_view(drift, formatter) for drift in drifts.list_drifts(MAX_DRIFTS, is_explained=None, job_id=job_id)]
 
 
 def drift_view(drift: Drift, formatter: Formatter) -> DriftView:
     attempt = drift.attempt
     formatter = formatter.priced_at(drift.at)
+    expected = drifts.expected_price_of(drift)
     explained = drift.explained_at
     document = attempt.job.document
     return DriftView(
@@ -63,6 +70,10 @@ def drift_view(drift: Drift, formatter: Formatter) -> DriftView:
         tenant=attempt.job.tenant,
         priced=formatter.amount(drift.priced),
         billed=None if drift.billed is None else formatter.amount(drift.billed),
+        expected=formatter.amount(expected.amount),
+        is_maximum=expected.is_maximum,
+        basis=_describe_basis(expected),
+        difference=_signed(expected.difference(drift.billed), formatter),
         settled=None if attempt.billed is None else formatter.amount(attempt.billed),
         is_assumed=attempt.assumed,
         at=formatter.time(drift.at),
@@ -72,3 +83,20 @@ def drift_view(drift: Drift, formatter: Formatter) -> DriftView:
         else f"{formatter.time(explained)} by {drift.explained_by or 'the provider'}",
         explanation=drift.explanation,
     )
+
+
+def _describe_basis(expected: ExpectedPrice) -> str:
+    tier = f"{words(expected.tier, 'tier')} tier"
+    if expected.pages is None or expected.page_price is None:
+        return f"{tier}, as reserved"
+    return f"{tier}, {counted(expected.pages, 'page')} at {format_credits_with_unit(expected.page_price)}"
+
+
+def _signed(difference: int | None, formatter: Formatter) -> Amount | None:
+    if difference is None:
+        return None
+    size = formatter.amount(abs(difference))
+    if not difference:
+        return size
+    sign = "\N{MINUS SIGN}" if difference < 0 else "+"
+    return Amount(sign + size.usd, sign + size.credits)

@@ -8,9 +8,12 @@ from typing import Final
 from uuid import UUID
 
 from domain.errors import NotFound
+from domain.job.earlier_releases import decode_parsed_pages
 from domain.job.follow_ups import cost_check_delay
 from domain.money.amounts import Millicredits
-from domain.money.settlement import DriftKind
+from domain.money.discrepancies import ExpectedPrice, expected_price
+from domain.money.pricing import has_mixed_prices
+from domain.money.settlement import DriftKind, reserved_for_own_pages
 from domain.reach import EVERYTHING, Reach
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
@@ -68,17 +71,42 @@ _PENDING_RECHECKS: Final[Prepared[Drift]] = Prepared(
 )
 
 
-def list_drifts(limit: int, *, include_explained: bool = False, reach: Reach = EVERYTHING) -> Sequence[Drift]:
-    """Return drifts with their attempts and jobs, newest first."""
-    query = (
-        within(Drift.select(Drift, Attempt, Job).join(Attempt).join(Job), reach)
-        .order_by(Drift.drift_id.desc())
-        .limit(limit)
+def expected_price_of(drift: Drift) -> ExpectedPrice:
+    """Return what the drift's attempt should have cost."""
+    attempt = drift.attempt
+    job = attempt.job
+    return expected_price(
+        job.tier,
+        pages=decode_parsed_pages(job, attempt),
+        page_price=attempt.page_price,
+        reserved=reserved_for_own_pages(drift.priced, attempt.page_limit, attempt.page_price),
+        price_varies=has_mixed_prices(job.options),
     )
-    if not include_explained:
-        query = query.where(Drift.explained_at.is_null())
+
+
+def list_drifts(
+    limit: int,
+    *,
+    is_explained: bool | None = False,
+    job_id: UUID | None = None,
+    before: int | None = None,
+    reach: Reach = EVERYTHING,
+) -> Sequence[Drift]:
+    """Return drifts with their attempts and jobs, newest first.
+
+    Args:
+        is_explained: None for both the open and the explained ones.
+        before: the id of the previous page's last drift.
+    """
+    query = within(Drift.select(Drift, Attempt, Job).join(Attempt).join(Job), reach)
+    if is_explained is not None:
+        query = query.where(Drift.explained_at.is_null(not is_explained))
+    if job_id is not None:
+        query = query.where(Attempt.job == job_id)
+    if before is not None:
+        query = query.where(Drift.drift_id < before)
     with reading():
-        return list(query)
+        return list(query.order_by(Drift.drift_id.desc()).limit(limit))
 
 
 def count_open(*, reach: Reach = EVERYTHING) -> int:
@@ -122,3 +150,15 @@ def explain(drift: Drift, explanation: str, *, now: datetime, by: str | None = N
         ).execute()
         if by is not None:
             record_change(ChangeKind.DRIFT_EXPLAINED, str(drift.drift_id), initiator=by, now=now, after=explanation)
+
+
+def explain_open(drift_ids: Sequence[int], explanation: str, *, now: datetime, by: str) -> list[int]:
+    """Give the same explanation to those of the drifts that are still open, and return their ids."""
+    explained = []
+    with transaction():
+        for drift_id in drift_ids:
+            update = Drift.update(explained_at=now, explanation=explanation, explained_by=by, due_at=None)
+            if update.where(Drift.drift_id == drift_id, Drift.explained_at.is_null()).execute():
+                record_change(ChangeKind.DRIFT_EXPLAINED, str(drift_id), initiator=by, now=now, after=explanation)
+                explained.append(drift_id)
+    return explained

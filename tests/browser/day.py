@@ -79,6 +79,14 @@ def drifted(
     return attempt
 
 
+def overbilled(at: datetime, *, pages: int, page_credits: int = 20, **job_fields: Any) -> Attempt:
+    """Record a bill for agentic pages that were expected to cost 10 credits each, with more than that reserved."""
+    attempt = drifted(at, DriftKind.OVER_PRICE, 50 * pages, page_credits * pages, tier="agentic", **job_fields)
+    parsed = {"parsed_pages": pages, "page_price": 10_000, "target_pages": f"1-{pages}"}
+    Attempt.update(parsed).where(Attempt.attempt_id == attempt.attempt_id).execute()
+    return attempt
+
+
 def seed_failures(dead_queues: DeadLetterQueues, now: datetime = NOON) -> None:
     """Create postponed jobs, rejected webhooks and dead letters."""
     for minutes, filename in ((1, "claim-0412.pdf"), (2, "claim-0413.pdf")):

@@ -22,7 +22,7 @@ from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.jobs.listing import JobFilter, list_jobs
 from models.money import drifts
 from tests.browser.conftest import Visit
-from tests.browser.day import NOON, drifted, seed_activity, seed_failures, spend
+from tests.browser.day import NOON, drifted, overbilled, seed_activity, seed_failures, spend
 from tests.browser.forms import open_forms
 from tests.support.browser_cases import BOTH_WAYS, HOSTILE, NARROW, SOON_MS, WIDE
 from tests.support.dead_letters import DeadLetterQueues
@@ -133,12 +133,42 @@ def test_a_drift_is_explained(visit: Visit) -> None:
     expect(page.locator("#badge-drifts")).to_be_hidden()
 
 
+@BOTH_WAYS
+def test_bills_at_a_wrong_price_are_understood_and_explained_together(visit, capture):
+    word_file = overbilled(NOON, pages=1, filename="offer.docx")
+    overbilled(NOON, pages=7, filename="annual-report-2026.pdf", tenant="northlight")
+    page = visit.log_in()
+    user = visit.driver(page)
+    user.press(page.get_by_role("link", name="Review charges"))
+    expect(page.locator("#drift-3")).to_contain_text("Agentic tier, 1 page at 10 credits")
+    expect(page.locator("#drift-3 [data-label=Difference]")).to_contain_text("+10 credits")
+    expect(page.locator(".wrong-price")).to_contain_text("agentic=20")
+    capture(page, "drifts-open")
+
+    user.press(page.get_by_role("link", name="Explain all 2 bills"))
+    expect(page.locator("#expected")).to_contain_text("70 credits")
+    expect(page.get_by_label("Actual cost in credits")).to_have_count(0)
+    capture(page, "drift")
+    user.write(page.get_by_role("textbox", name="Explanation"), "The price went up")
+    user.press(page.get_by_role("button", name="Save"))
+    expect(page.locator(".drifts tbody tr")).to_have_count(2)
+    expect(page.locator(".wrong-price")).to_have_count(0)
+    user.press(page.get_by_role("link", name="Explained", exact=True))
+    expect(page.get_by_text("The price went up")).to_have_count(2)
+    capture(page, "drifts-explained")
+
+    page.goto(f"{visit.gateway.url}/dashboard/jobs/{word_file.job_id}")
+    capture(page, "drift-job")
+    user.press(page.get_by_role("link", name=DRIFT_LABELS[DriftKind.OVER_PRICE]))
+    expect(page.get_by_role("heading", name="Discrepancy 3")).to_be_visible()
+
+
 def test_read_only_token_sees_no_form(visit: Visit) -> None:
     page = visit.log_in(TokenScope.READ, "northlight")
     expect(page.get_by_text("harbour-claims")).to_have_count(0)
     page.get_by_role("link", name="Review charges").click()
     expect(page.get_by_text(DRIFT_LABELS[DriftKind.OVER_RESERVATION])).to_be_visible()
-    assert page.get_by_role("link", name=re.compile("Explain")).count() == 0
+    assert page.get_by_role("link", name=re.compile("Explain ")).count() == 0
     expect(page.get_by_text("harbour-claims")).to_have_count(0)
     page.goto(f"{visit.gateway.url}/dashboard/drifts/2")
     expect(page.get_by_role("heading", name="Discrepancy 2")).to_be_visible()

@@ -21,6 +21,7 @@ from domain.job.states import FINAL, JobState
 from domain.job.submission import NO_USER
 from domain.ratelimit.policy import configured_limits
 from domain.wire.dead_letters import REFUSED_SUBMISSIONS
+from gateway.dashboard.drift_view import job_drift_views
 from gateway.dashboard.frame import Page, redirect, single_param
 from gateway.dashboard.html import HEADERS
 from gateway.dashboard.job.renderer import Renderer
@@ -126,6 +127,7 @@ class JobPage(Page):
             ],
             "job": job,
             "source": source,
+            "drifts": job_drift_views(job.job_id, formatter),
             "seen": JobView.from_job(job, formatter, completeness_of(source), saving),
             "stem": PurePosixPath(job.document.filename).stem,
             "has_user": job.document.user_id != NO_USER,

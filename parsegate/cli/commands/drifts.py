@@ -9,8 +9,9 @@ from typing import Any
 import click
 
 from parsegate.cli.commands.parameters import CREDITS
-from parsegate.cli.connection import call_once
+from parsegate.cli.connection import call, call_once, connect
 from parsegate.cli.data_choice import reads_data
+from parsegate.cli.job_ids import JOB_ID, resolve_job_id
 from parsegate.cli.output import json_option, print_json
 
 
@@ -24,61 +25,99 @@ def drifts() -> None:
 
 @drifts.command("list")
 @click.option("--all", "every", is_flag=True, help="Include explained discrepancies.")
+@click.option("--job", "job_id", type=JOB_ID, default=None, help="Filter by job.")
 @click.option("--limit", type=click.IntRange(1, 1000), default=100, show_default=True, help="Maximum rows.")
 @json_option
 @reads_data
-def list_drifts(every: bool, limit: int, as_json: bool) -> None:
-    """List unexplained billing discrepancies, newest first.
+def list_drifts(every: bool, job_id: str | None, limit: int, as_json: bool) -> None:
+    """List unexplained billing discrepancies, newest first, and what to do about them.
 
     Example: parsegate drifts list --all
     """
-    items = call_once("GET", "/v1/drifts", params={"all": every, "limit": limit})["items"]
+    with connect() as client:
+        params = {"all": every, "job_id": job_id and resolve_job_id(client, job_id), "limit": limit}
+        response = call(client, "GET", "/v1/drifts", params=params)
+    items = response["items"]
     if as_json:
         print_json(items)
     elif not items:
         click.echo("No billing discrepancies." if every else "No unexplained billing discrepancies.")
     else:
         _print_drifts(items)
+        _print_advice(response)
 
 
 @drifts.command("explain")
 @click.argument("drift_id", type=click.IntRange(1))
 @click.argument("words", metavar="EXPLANATION")
 @click.option("--billed", type=CREDITS, help="The credits actually billed, if the provider never reported them.")
+@click.option("--same-price", is_flag=True, help="Also explain the others that the same wrong price explains.")
 @json_option
-def explain_drift(drift_id: int, words: str, billed: Decimal | None, as_json: bool) -> None:
+def explain_drift(drift_id: int, words: str, billed: Decimal | None, same_price: bool, as_json: bool) -> None:
     """Record the explanation for a billing discrepancy.
 
     This clears its alert and replaces any earlier explanation. --billed corrects an assumed cost, in the budgets too.
 
     Example: parsegate drifts explain 7 "free of charge, see the provider's mail of 25 November" --billed 0
     """
-    body = {"explanation": words, **({} if billed is None else {"billed_credits": float(billed)})}
+    body: dict[str, object] = {"explanation": words, "same_price": same_price}
+    if billed is not None:
+        body["billed_credits"] = float(billed)
     drift = call_once("POST", f"/v1/drifts/{drift_id}/explain", json=body)
     if as_json:
         print_json(drift)
-    else:
-        _print_drifts([drift])
+        return
+    _print_drifts([drift])
+    if same_price:
+        click.echo(f"Other discrepancies explained: {len(drift['also_explained']):,}.")
 
 
 def _print_drifts(items: list[Mapping[str, Any]]) -> None:
     from parsegate.cli.tables import print_table, printable, text_cells, text_table
 
-    table = text_table("id", "kind", "reserved", "billed", "settled", "since")
+    table = text_table("id", "kind", "expected", "billed", "difference", "settled", "since")
     for drift in items:
         table.add_row(
             *text_cells(
                 drift["drift_id"],
                 drift["kind"].replace("_", " "),
-                f"{drift['priced_credits']:.15g}",
+                f"{'up to ' if drift['expected_is_maximum'] else ''}{drift['expected_credits']:.15g}",
                 "-" if drift["billed_credits"] is None else f"{drift['billed_credits']:.15g}",
+                "-" if drift["difference_credits"] is None else f"{drift['difference_credits']:+.15g}",
                 _format_settled(drift),
                 drift["at"][:10],
             )
         )
     print_table(table)
     for drift in items:
-        click.echo(printable(f"{drift['drift_id']}: job {drift['job_id']}{_format_notes(drift)}"))
+        click.echo(
+            printable(f"{drift['drift_id']}: job {drift['job_id']}, {_format_basis(drift)}{_format_notes(drift)}")
+        )
+
+
+def _print_advice(response: Mapping[str, Any]) -> None:
+    """Print each piece of advice once, with the discrepancies that it is for."""
+    from parsegate.cli.tables import printable
+
+    covered = set()
+    for price in response["wrong_prices"]:
+        covered.update(price["drift_ids"])
+        command = f"parsegate drifts explain {price['drift_ids'][0]} EXPLANATION --same-price"
+        click.echo(f"\n{printable(price['advice'])} To explain them all, run '{command}'.")
+    ids_by_advice: dict[str, list[str]] = {}
+    for drift in response["items"]:
+        if drift["advice"] is not None and drift["drift_id"] not in covered:
+            ids_by_advice.setdefault(drift["advice"], []).append(str(drift["drift_id"]))
+    for advice, ids in ids_by_advice.items():
+        click.echo(f"\nFor {', '.join(ids)}: {printable(advice)}")
+
+
+def _format_basis(drift: Mapping[str, Any]) -> str:
+    if drift["pages"] is None:
+        return f"{drift['tier']} tier"
+    pages = "1 page" if drift["pages"] == 1 else f"{drift['pages']:,} pages"
+    price = "1 credit" if drift["page_credits"] == 1 else f"{drift['page_credits']:.15g} credits"
+    return f"{drift['tier']} tier, {pages} at {price}"
 
 
 def _format_notes(drift: Mapping[str, Any]) -> str:

@@ -111,10 +111,10 @@ def test_billing_discrepancy_can_be_listed_and_explained(start_program: Start, t
     assert len(output_of(start_program("drifts", "list")).splitlines()) == 1
     output_of(start_program("submit", "7.pdf", "--wait"))
     shown = output_of(start_program("drifts", "list", environment={"COLUMNS": "80"}))
-    assert re.search(r"^ 1 +unexplained zero +21 +0 +21 \(assumed\) ", shown, re.M)
-    assert re.search(r"^1: job [-0-9a-f]{36}: .* \S+ \S+ UTC$", shown, re.M)
+    assert re.search(r"^ 1 +unexplained zero +21 +0 +-21 +21 \(assumed\) ", shown, re.M)
+    assert re.search(r"^1: job [-0-9a-f]{36}, cost_effective tier, 7 pages at 3 credits: .* \S+ \S+ UTC$", shown, re.M)
     explained = output_of(start_program("drifts", "explain", "1", "free of charge", "--billed", "0"))
-    assert re.search(r"^ 1 +unexplained zero +21 +0 +0 ", explained, re.M)
+    assert re.search(r"^ 1 +unexplained zero +21 +0 +-21 +0 ", explained, re.M)
     assert "free of charge (admin of the data folder)\n" in explained
     assert len(output_of(start_program("drifts", "list")).splitlines()) == 1
     (kept,) = json.loads(output_of(start_program("drifts", "list", "--all", "--json")))
@@ -162,3 +162,22 @@ def test_server_rejection_prints_one_line_and_exits_1(run: Start) -> None:
 def test_invalid_price_fails_startup(start_program: Start, name: str, value: str) -> None:
     line = output_of(start_program("up", "--port", "0", environment={name: value}), 1).strip().splitlines()[-1]
     assert re.match(f"parsegate: .*{name}", line)
+
+
+def test_wrong_configured_price_is_pointed_out_and_explained_once(start_program, tmp_path):
+    provider = start_program("simulator", "--port", "0").wait_for(r"(http://\S+)")[1]
+    settings = {"LLAMA_CLOUD_API_KEY": "llx-test", "LLAMA_CLOUD_BASE_URL": provider, "PARSEGATE_DAILY_BUDGET_USD": "1"}
+    start_program("up", "--port", "0", environment=settings | {"PARSEGATE_PRICES": "cost_effective=2"}).wait_for(
+        "ready on"
+    )
+    for pages in (2, 5):
+        (tmp_path / f"{pages}.pdf").write_bytes(pdf(pages))
+    output_of(start_program("submit", "2.pdf", "5.pdf", "--wait"))
+
+    shown = output_of(start_program("drifts", "list", environment={"COLUMNS": "80"}))
+    assert re.search(r" 10 +15 +\+5 ", shown)
+    assert "cost_effective=3 in PARSEGATE_PRICES" in shown
+    output_of(start_program("drifts", "explain", "2", "Our price was wrong", "--same-price"))
+
+    kept = json.loads(output_of(start_program("drifts", "list", "--all", "--json")))
+    assert [drift["explanation"] for drift in kept] == ["Our price was wrong"] * 2

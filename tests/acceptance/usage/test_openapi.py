@@ -177,7 +177,7 @@ def drifted() -> list[int]:
         attempt, now = reserve_credits(30), host_now()
         arrange.settle(attempt, Millicredits(30_000), now=now, why="assumed", assumed=True)
         assert drifts.record_drift(attempt, DriftKind.UNEXPLAINED_ZERO, Millicredits(0), now=now)
-    return [drift.drift_id for drift in drifts.list_drifts(10, include_explained=True)]
+    return [drift.drift_id for drift in drifts.list_drifts(10, is_explained=None)]
 
 
 def forbid_extra_fields(said: Any) -> Any:

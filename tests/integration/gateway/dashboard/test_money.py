@@ -18,7 +18,7 @@ from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, hou
 from domain.money.settlement import DriftKind
 from domain.settings import Settings
 from gateway.dashboard.drift_view import DRIFT_LABELS as KIND_LABELS
-from gateway.dashboard.drift_view import MAX_DRIFTS, open_drift_views
+from gateway.dashboard.drift_view import MAX_DRIFTS, drift_view
 from gateway.dashboard.money import (
     MAX_TENANTS,
     BudgetView,
@@ -30,6 +30,7 @@ from gateway.dashboard.money import (
 from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction
 from models.money.budgets import grant_extra, set_budget
+from models.money.drifts import list_drifts
 from tests.browser.day import BERLIN, drifted, spend
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import settings_of
@@ -66,7 +67,7 @@ def seen(bearer: Bearer = ADMIN, now: datetime = NOON, settings: Settings = SETT
 
 
 def open_drifts(bearer=ADMIN):
-    return open_drift_views(Viewer(bearer), Formatter.at(NOON, SETTINGS))
+    return [drift_view(drift, Formatter.at(NOON, SETTINGS)) for drift in list_drifts(MAX_DRIFTS, reach=bearer.reach)]
 
 
 def only(found: MoneyOverview) -> BudgetView:

@@ -53,7 +53,7 @@ def test_a_drift_is_listed_until_it_is_explained(gateway: Gateway) -> None:
     assert result["explained_by"].startswith("admin")
     assert listed(gateway, scope=TokenScope.READ) == []
     (again,) = listed(gateway, "?all=true", TokenScope.READ)
-    assert again == result
+    assert again | {"also_explained": []} == result
 
 
 def test_explaining_with_billed_amount_adjusts_settlement(gateway: Gateway) -> None:
