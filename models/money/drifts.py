@@ -8,7 +8,6 @@ from typing import Final
 from uuid import UUID
 
 from domain.errors import NotFound
-from domain.job.earlier_releases import decode_parsed_pages
 from domain.job.follow_ups import cost_check_delay
 from domain.money.amounts import Millicredits
 from domain.money.discrepancies import ExpectedPrice, expected_price
@@ -77,7 +76,7 @@ def expected_price_of(drift: Drift) -> ExpectedPrice:
     job = attempt.job
     return expected_price(
         job.tier,
-        pages=decode_parsed_pages(job, attempt),
+        pages=attempt.parsed_pages,
         page_price=attempt.page_price,
         reserved=reserved_for_own_pages(drift.priced, attempt.page_limit, attempt.page_price),
         price_varies=has_mixed_prices(job.options),
