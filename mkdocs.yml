@@ -21,6 +21,7 @@ nav:
   - Guides:
       - guides/tutorial.md
       - guides/parse-files.md
+      - guides/index-a-folder.md
       - guides/submit.md
       - guides/pipeline.md
       - guides/apps.md

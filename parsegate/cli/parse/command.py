@@ -22,6 +22,7 @@ from parsegate.cli.parse.actions import Action
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.inputs import Finder, Input, is_pattern
 from parsegate.cli.parse.jobs import Jobs
+from parsegate.cli.parse.json_lines import JsonLines
 from parsegate.cli.parse.local_choices import LocalChoices
 from parsegate.cli.parse.local_only import LocalOnly
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
@@ -31,10 +32,12 @@ from parsegate.cli.parse.paid_results import discard_replaced, set_aside
 from parsegate.cli.parse.plan import LocalInputs, Plan, Planner, Version, read_inputs
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.printing import check_single, output_folder, print_result
+from parsegate.cli.parse.pruning import Leftover, Pruner, check_can_prune, check_inputs_were_read
 from parsegate.cli.parse.quote import check_fields, is_routed, price_plan, quote_lines
 from parsegate.cli.parse.renewal import RENEWAL_WARNINGS
 from parsegate.cli.parse.report import TRUNCATED_SOURCE_WARNING, Report
 from parsegate.cli.parse.server import Server
+from parsegate.cli.parse.stale import NamedFolders
 from parsegate.cli.quote_notes import read_rate
 from parsegate.cli.submission_options import check_document_id, exclude_option, submission_options
 
@@ -71,7 +74,9 @@ NO_INPUTS: Final = "Found no documents to parse. Hidden files and earlier result
 @upload_local_option
 @click.option("--simulator", is_flag=True, help="Use the bundled simulator instead of LlamaParse, at no cost.")
 @click.option("--retry-failed", is_flag=True, help="Also retry documents that failed permanently. May be billed.")
-@click.option("--dry-run", is_flag=True, help="Show the quote without submitting.")
+@click.option("--prune", is_flag=True, help="Remove the unedited results of files that are gone or excluded.")
+@click.option("--json", "as_json", is_flag=True, help="Print a line of JSON for each file. Needs -o.")
+@click.option("--dry-run", is_flag=True, help="Show the quote and what --prune would remove, without doing either.")
 def parse(
     paths: Sequence[str],
     output: str | None,
@@ -83,6 +88,8 @@ def parse(
     upload_local: bool,
     simulator: bool,
     retry_failed: bool,
+    prune: bool,
+    as_json: bool,
     dry_run: bool,
 ) -> None:
     """Parse files, folders and URLs, and write the results to a folder or print one.
@@ -99,11 +106,10 @@ def parse(
 
     Example: parsegate parse contracts -o parsed
     """
-    if output in {"", "-"}:
-        raise click.BadParameter("Name a folder, or leave it out to print one result.", param_hint="--output")
+    _check_output(output, {"--prune": prune, "--json": as_json})
     settings, formats = read_settings(), list(dict.fromkeys(formats))
     print_location_warnings(settings)
-    report = Report(None if output is None else Path(output), formats)
+    report = Report(None if output is None else Path(output), formats, as_json=as_json)
     if report.is_printed:
         check_single(len(set(paths)), "inputs")
         check_single(len(formats), "formats")
@@ -118,6 +124,8 @@ def parse(
             finder.warn_of_named_keys()
             adds_tag = has_local_only_tag(fields.get("tags", ())) and not dry_run
             keys_to_tag = finder.key_inputs if adds_tag else []
+            folders = NamedFolders(finder, inputs, manifest)
+            prune = prune and check_can_prune(finder, folders, report)
             if not inputs and not keys_to_tag and not manifest.may_have_unfinished_jobs():
                 raise RequestRejected(NO_INPUTS)
             if report.is_printed:
@@ -125,10 +133,12 @@ def parse(
             check_document_id(fields, len(inputs))
             with report.progress("Reading"):
                 versions = read_inputs(inputs, report)
+            prune = prune and check_inputs_were_read([item for item in inputs if item not in versions], report)
             local_only = LocalOnly(versions, manifest, fields, report, dry_run=dry_run)
             local_only.read_record(inputs)
             local_only.add_left_out(keys_to_tag)
             steps = _Steps(inputs, versions, local_only, manifest, report, fields, formats, retry_failed, dry_run)
+            steps.prepare_record(folders, as_json=as_json)
             with plan_run(
                 steps.plan,
                 settings,
@@ -146,6 +156,9 @@ def parse(
                 if not dry_run:
                     run.start_work()
                     steps.carry_out(run)
+                leftovers = steps.clean_up(run, folders, prune=prune)
+                if as_json:
+                    steps.print_json(run, leftovers)
                 steps.finish(run)
     except KeyboardInterrupt as outcome:
         sentences = ["Interrupted.", str(outcome), "Run the same command to resume; nothing is paid twice."]
@@ -155,6 +168,15 @@ def parse(
         signal.signal(signal.SIGTERM, previous)
     if not report.is_success:
         raise click.exceptions.Exit(1)
+
+
+def _check_output(output: str | None, flags: Mapping[str, bool]) -> None:
+    """Raise a usage error if the output folder is unusable, or is left out although one of the flags needs it."""
+    if output in {"", "-"}:
+        raise click.BadParameter("Name a folder, or leave it out to print one result.", param_hint="--output")
+    for flag, is_given in flags.items():
+        if is_given and output is None:
+            raise click.UsageError(f"{flag} needs an output folder. Add -o DIR.")
 
 
 def _names_one_input(paths: Sequence[str]) -> bool:
@@ -177,6 +199,14 @@ class _Steps:
     retry_all: bool
     dry_run: bool
     sample: Mapping[str, Any] = field(default_factory=dict)
+
+    def prepare_record(self, folders: NamedFolders, *, as_json: bool) -> None:
+        """Record what later runs need to find stale results and unreported changes."""
+        if self.dry_run:
+            return
+        folders.remember()
+        if as_json:
+            self.manifest.changes.start_recording()
 
     def plan(self, server: Server, earlier: EarlierJobs) -> Plan:
         """Find the inputs that stay local, and decide for every input."""
@@ -231,10 +261,24 @@ class _Steps:
             if recorded is not None and (may_replace or recorded.job_id != task.entry.job_id):
                 set_aside(self.manifest, recorded)
         cost = run.carry_out(self._jobs(run.server), self.report)
-        unserved = {task.fingerprints.content for task in run.plan.decisions if not task.entry.outputs}
-        discard_replaced(self.manifest, unserved)
         rate = read_rate(self.sample)
         self.report.summary(rate.usd_per_credit, is_server_temporary=run.server.is_temporary, cost=cost)
+
+    def clean_up(self, run: PlannedRun, folders: NamedFolders, *, prune: bool) -> list[Leftover]:
+        """Report or prune the stale results, and discard those that were set aside and are no longer needed."""
+        decisions = run.plan.decisions
+        unserved = [item for item in self.inputs if item.shown in self.report.problems]
+        unserved += [task.input for task, decision in decisions.items() if decision.action is Action.REFUSE]
+        running = {job.job_id for job in (*run.earlier.left_out, *run.earlier.continued)}
+        pruner = Pruner(self.manifest, self.report, self.versions, unserved, running, dry_run=self.dry_run)
+        leftovers = pruner.run(folders.find_stale(), prune=prune)
+        if not self.dry_run:
+            discard_replaced(self.manifest, {task.fingerprints.content for task in decisions if not task.entry.outputs})
+        return leftovers
+
+    def print_json(self, run: PlannedRun, leftovers: Sequence[Leftover]) -> None:
+        lines = JsonLines(self.manifest, self.report, run.plan.decisions, run.costs, dry_run=self.dry_run)
+        lines.print(self.inputs, leftovers, read_rate(self.sample).usd_per_credit)
 
     def finish(self, run: PlannedRun) -> None:
         """Say which inputs stayed local, and print the result if there is no output folder."""

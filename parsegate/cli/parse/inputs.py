@@ -91,7 +91,8 @@ class Finder:
     It never returns earlier results or the files of a data folder, which include secrets. `other_types` has the
     files that it left out because neither parser reads their type. `key_inputs` has the private keys that it left out,
     which are all but those that an argument names. `excluded` has the `Input.source` of these keys, and of each
-    file, folder and URL that ``--exclude`` left out.
+    file, folder and URL that ``--exclude`` left out. `folders` has the arguments that are folders, and `unreadable` the
+    paths that are missing or could not be listed.
 
     Args:
         manifest: of the output folder. Without one, standard input cannot be read.
@@ -114,6 +115,8 @@ class Finder:
         self.other_types: list[str] = []
         self.key_inputs: list[Input] = []
         self.excluded: set[str] = set()
+        self.folders: list[str] = []
+        self.unreadable: list[str] = []
         self._manifest = manifest
         self._data_dir = data_dir.resolve()
         self._fail = fail
@@ -144,21 +147,23 @@ class Finder:
                 others.extend(self._url(argument))
             else:
                 root, paths = self._expand(argument)
+                if os.path.isdir(argument):
+                    self.folders.append(argument)
                 for start in paths:
                     typed = root if is_pattern(argument) else argument
                     is_excluded = self._exclude.check_argument(typed)
                     if is_excluded:
-                        self.excluded.add(_source(start))
+                        self.excluded.add(source_of(start))
                         roots.add(os.path.abspath(root))  # The results of the others keep their places.
                         continue
                     for path in self._files(start, root or "."):
                         roots.add(os.path.abspath(root))
-                        files.setdefault(_source(path), path)
+                        files.setdefault(source_of(path), path)
         self._exclude.reject_lists()
         if self.excluded:
             self._note(describe_excluded(self.excluded))
         base = os.path.commonpath(roots) if roots else ""
-        named = set(map(_source, arguments))
+        named = set(map(source_of, arguments))
         found = [Input(path, source, os.path.relpath(path, base), path) for source, path in files.items()]
         found = self._without_private_keys(found, named)
         self._named_keys += [item.shown for item in others if not item.is_url and is_private_key(item.location)]
@@ -239,10 +244,10 @@ class Finder:
         """Whether a path that was found, rather than named, is excluded, Parsegate's own or a folder of results."""
         is_excluded = self._exclude.check_found(path, root)
         if is_excluded:
-            self.excluded.add(_source(path))
+            self.excluded.add(source_of(path))
             return True
         if not os.path.isdir(os.path.join(path, STATE_FOLDER)):
-            return is_internal(Path(_source(path)), self._data_dir)
+            return is_internal(Path(source_of(path)), self._data_dir)
         real = os.path.realpath(path)
         is_own_output = self._manifest is not None and real == str(self._manifest.folder)
         if not is_own_output and real not in self._visited:
@@ -255,7 +260,7 @@ class Finder:
         pending = [start]
         while pending:
             path = pending.pop()
-            source = Path(_source(path))
+            source = Path(source_of(path))
             if is_internal(source, self._data_dir) or (self._manifest is not None and self._manifest.is_output(source)):
                 continue
             try:
@@ -268,6 +273,7 @@ class Finder:
                     advice = "" if self._manifest is None else " To read a pipe, pass - and use standard input."
                     self._fail(path, f"Not a regular file.{advice}")
             except OSError as error:
+                self.unreadable.append(path)
                 self._fail(path, f"Cannot read it: {error.strerror}.")
 
     def _children(self, folder: str, start: str, root: str) -> list[str]:
@@ -329,7 +335,7 @@ def is_pattern(argument: str) -> bool:
     return not os.path.lexists(argument) and _WILDCARD.search(argument) is not None
 
 
-def _source(path: str) -> str:
+def source_of(path: str) -> str:
     """The absolute path, with links resolved except for the file itself, which gets a result under its own name."""
     folder, name = os.path.split(path)
     return os.path.normpath(os.path.join(os.path.realpath(folder), name))

@@ -23,7 +23,9 @@ from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.long_sheets import LONG_SHEET_WARNING
 from domain.job.non_documents import NON_DOCUMENT_WARNING
 from domain.job.states import FINAL, JobState
+from parsegate.cli.parse.input_places import InputPlaces
 from parsegate.cli.parse.remembered_files import RememberedFiles
+from parsegate.cli.parse.unreported_changes import UnreportedChanges
 from parsegate.runtime.data_folder import wait_for_lock
 
 STATE_FOLDER: Final = ".parsegate"
@@ -47,6 +49,10 @@ _SCHEMA: Final = """
     CREATE INDEX IF NOT EXISTS local_only_by_content ON local_only (content);
     CREATE TABLE IF NOT EXISTS local_choices (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
     CREATE INDEX IF NOT EXISTS local_choices_by_content ON local_choices (content);
+    CREATE TABLE IF NOT EXISTS named_folders (path BLOB, namesake BLOB, PRIMARY KEY (path, namesake));
+    CREATE TABLE IF NOT EXISTS linked_paths (source BLOB PRIMARY KEY, path BLOB);
+    CREATE TABLE IF NOT EXISTS features (name TEXT PRIMARY KEY);
+    CREATE TABLE IF NOT EXISTS changes (name TEXT, path TEXT, source BLOB, is_new INTEGER, PRIMARY KEY (name, path));
 """
 
 
@@ -208,14 +214,19 @@ class Manifest:
         self.folder_id: str = self._run("SELECT id FROM folder")[0][0]
         self.local_only = RememberedFiles("local_only", self._run, self.was_copied_with)
         self.local_choices = RememberedFiles("local_choices", self._run, self.was_copied_with)
+        self.places = InputPlaces(self._run)
+        self.changes = UnreportedChanges(self._run)
 
     def save(self, entry: Entry) -> None:
         row = entry.name, os.fsencode(entry.source), os.fsencode(entry.label), entry.fingerprint
         self._run("INSERT OR REPLACE INTO entries VALUES (?, ?, ?, ?, ?)", *row, json.dumps(asdict(entry)))
 
     def remove(self, entry: Entry) -> None:
-        self._run("DELETE FROM entries WHERE name = ?", entry.name)
         self._run("DELETE FROM files WHERE name = ?", entry.name)
+        self._run("DELETE FROM entries WHERE name = ?", entry.name)
+
+    def entries(self) -> Iterator[Entry]:
+        return self._entries("TRUE ORDER BY name")
 
     def names(self) -> list[str]:
         return [name for (name,) in self._run("SELECT name FROM entries")]
@@ -302,6 +313,10 @@ class Manifest:
                 return hashlib.file_digest(file, "sha256").hexdigest() in self.hashes(path)
         except OSError:
             return False
+
+    def is_edited(self, path: str) -> bool:
+        """Whether the path has something other than what a run wrote."""
+        return os.path.lexists(self.folder / path) and not self.is_unedited(path)
 
     def unedited_outputs(self, entry: Entry) -> dict[str, list[str]]:
         """Return those of an entry's outputs whose files are all there and unedited."""

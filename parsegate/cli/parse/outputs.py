@@ -76,7 +76,7 @@ class Writer:
 
     def has_edits(self, entry: Entry) -> bool:
         """Whether a file of the entry's result was changed since it was written."""
-        return any(self._is_edited(path) for paths in entry.outputs.values() for path in paths)
+        return any(self._manifest.is_edited(path) for paths in entry.outputs.values() for path in paths)
 
     def check(self, entry: Entry) -> None:
         """Raise `FileFailed` if a new result could not be saved, so that it is not paid for."""
@@ -126,7 +126,7 @@ class Writer:
         links = {_link(path): _link(renamed(path)) for path in source.outputs[ARTIFACTS]}
         with _reporting_errors(self._manifest.folder / entry.name), self._staging(entry) as staged:
             for kind, paths in self._manifest.unedited_outputs(source).items():
-                if kind not in {*self._formats, ARTIFACTS} and self._is_edited(renamed(paths[0])):
+                if kind not in {*self._formats, ARTIFACTS} and self._manifest.is_edited(renamed(paths[0])):
                     continue
                 staged.outputs[kind] = [renamed(path) for path in paths]
                 for path in paths:
@@ -198,7 +198,10 @@ class Writer:
         """
         for path in staged.files:
             self._check_is_ours(path)
-        self._remove(set(self._manifest.files(entry.name)).difference(*entry.outputs.values()))
+        recorded = set(self._manifest.files(entry.name))
+        outdated = {path for path in recorded.difference(*entry.outputs.values()) if not self._manifest.is_edited(path)}
+        self._manifest.changes.add(entry.name, entry.source, [*staged.files, *outdated], is_new=not recorded)
+        self._remove(outdated)
         for path, (_, sha256) in staged.files.items():
             self._manifest.add_file(entry.name, path, sha256)
         entry.outputs |= staged.outputs
@@ -210,19 +213,15 @@ class Writer:
             staged.files[path][0].replace(target)
 
     def _remove(self, paths: Iterable[str]) -> None:
-        """Remove an earlier job's outputs, which would pass for the current ones. Edited files stay."""
+        """Remove an earlier job's outputs, which would pass for the current ones."""
         for path in sorted(paths):
-            if not self._is_edited(path):
-                (self._manifest.folder / path).unlink(missing_ok=True)
-                self._manifest.remove_file(path)
+            (self._manifest.folder / path).unlink(missing_ok=True)
+            self._manifest.remove_file(path)
 
     def _check_is_ours(self, path: str) -> None:
-        if self._is_edited(path):
+        if self._manifest.is_edited(path):
             target = self._manifest.folder / path
             raise FileFailed(f"{target} was edited or is not a result. Move or delete it, then run the command again.")
-
-    def _is_edited(self, path: str) -> bool:
-        return os.path.lexists(self._manifest.folder / path) and not self._manifest.is_unedited(path)
 
 
 def _links(artifacts: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:

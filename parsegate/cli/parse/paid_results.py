@@ -68,7 +68,7 @@ def set_aside(manifest: Manifest, entry: Entry) -> None:
 
 
 def discard_replaced(manifest: Manifest, unserved: Collection[str]) -> None:
-    """Delete the results that were set aside, once their name has a result again and no input needs them.
+    """Delete the results that were set aside, once their name has a result again or is pruned, and no input needs them.
 
     Args:
         unserved: the contents of this run's inputs that got no result.
@@ -77,7 +77,8 @@ def discard_replaced(manifest: Manifest, unserved: Collection[str]) -> None:
         successor = manifest.by_name(kept.source.removeprefix(KEPT_SOURCE))
         others = (entry for entry in manifest.by_content(kept.content) if not entry.is_kept)
         is_needed = kept.content in unserved or any(not entry.is_paid or not entry.outputs for entry in others)
-        if successor is not None and successor.outputs and not is_needed:
+        is_replaced = successor is None or bool(successor.outputs)
+        if is_replaced and not is_needed:
             manifest.remove(kept)
     in_use = {(manifest.folder / kept.name).parent for kept in manifest.kept()}
     for folder in set((manifest.folder / KEPT_FOLDER).glob("*")) - in_use:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Collection, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from domain.job.states import UNSENT, JobState
@@ -83,7 +83,7 @@ def _protect_price(server: Server, plan: Plan, earlier: EarlierJobs, report: Rep
 
 @dataclass
 class PlannedRun:
-    """A run that has withdrawn the earlier jobs which it does not need."""
+    """A run that has withdrawn the earlier jobs which it does not need. `costs` has what each job added to its cost."""
 
     server: Server
     plan: Plan
@@ -92,6 +92,7 @@ class PlannedRun:
     _report: Report
     _servers: contextlib.ExitStack
     _runner: Runner | None = None
+    costs: dict[str, int] = field(default_factory=dict)
 
     def check_own_budget(self, price: Callable[[bool], PlanPrice], *, dry_run: bool) -> None:
         """`keep_to_own_budget`, if the run may pay on a joined server."""
@@ -177,10 +178,12 @@ class PlannedRun:
         saved = sum(from_credits(str(job.saved_credits)) for job in saving)
         if not self.server.is_temporary:
             deferred = _paid(job for job in jobs if job.state == JobState.DEFERRED)
-            return Cost(_paid(jobs) - deferred, deferred, saved)
+            self.costs = {job.job_id: _paid([job]) for job in jobs if job.state != JobState.DEFERRED}
+            return Cost(sum(self.costs.values()), deferred, saved)
         decided = (decision.job for decision in self.plan.decisions.values() if decision.job is not None)
-        before = {job.job_id: job for job in (*decided, *self.earlier.continued)}
-        return Cost(_paid(jobs) - _paid(before[job.job_id] for job in jobs if job.job_id in before), saved=saved)
+        before = {job.job_id: _paid([job]) for job in (*decided, *self.earlier.continued)}
+        self.costs = {job.job_id: _paid([job]) - before.get(job.job_id, 0) for job in jobs}
+        return Cost(sum(self.costs.values()), saved=saved)
 
     def _move_to_scratch_server(self) -> None:
         note = self._report.note

@@ -57,6 +57,13 @@ class Cost(NamedTuple):
     saved: int = 0
 
 
+class Problem(NamedTuple):
+    """Why an input has no result."""
+
+    status: Literal["failed", "deferred"]
+    message: str
+
+
 def count(number: int, noun: str) -> str:
     return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
@@ -77,9 +84,12 @@ class Report:
 
     Args:
         folder: None if standard output is for the document itself. Everything then goes to standard error.
+        as_json: standard output is for lines of JSON, with the same effect.
     """
 
-    def __init__(self, folder: Path | None, formats: Sequence[str]) -> None:
+    def __init__(self, folder: Path | None, formats: Sequence[str], *, as_json: bool = False) -> None:
+        self._is_stdout_taken = folder is None or as_json
+        self.problems: dict[str, Problem] = {}
         self._folder, self._formats = folder, formats
         self.unprotected_names: set[str] = set()
         self.is_printed = folder is None
@@ -93,11 +103,15 @@ class Report:
 
     @property
     def is_success(self) -> bool:
-        """Whether every input has its result, and the protection that was asked for."""
-        return not any(self._counts[outcome] for outcome in ("failed", "deferred", "unprotected"))
+        """Whether every input has its result, and the protection and the pruning that were asked for."""
+        return not any(self._counts[outcome] for outcome in ("failed", "deferred", "unprotected", "not_pruned"))
+
+    @property
+    def could_not_prune(self) -> bool:
+        return bool(self._counts["not_pruned"])
 
     def say(self, text: str, *, err: bool = False) -> None:
-        err = err or self._folder is None
+        err = err or self._is_stdout_taken
         if self._bar is not None and (err or sys.stdout.isatty()):
             self._bar.console.out(printable(text), highlight=False)
         else:
@@ -105,6 +119,10 @@ class Report:
 
     def note(self, text: str) -> None:
         self.say(text, err=True)
+
+    def output_path(self, path: str) -> str:
+        """Spell a path within the output folder so that it opens from the working directory."""
+        return str(Path(self._folder or "", path))
 
     @contextlib.contextmanager
     def progress(self, activity: str, total: int | None = None) -> Iterator[None]:
@@ -140,7 +158,7 @@ class Report:
         """Report an input whose result this run wrote."""
         paths = ""
         if self._folder is not None:
-            paths = " -> " + ", ".join(str(self._folder / entry.outputs[kind][0]) for kind in self._formats)
+            paths = " -> " + ", ".join(self.output_path(entry.outputs[kind][0]) for kind in self._formats)
         is_local = entry.origin == Origin.LOCAL_PARSER or entry.has_local_kind
         parser = " (local parser)" if is_local else ""
         self.say(f"{outcome:<9} {name}{paths}{parser}")
@@ -154,7 +172,13 @@ class Report:
 
     def failed(self, name: str, message: str) -> None:
         self.note(f"failed    {name}: {message}")
+        self.problems[name] = Problem("failed", message)
         self._count("failed")
+
+    def not_pruned(self, message: str) -> None:
+        """Report that ``--prune`` was refused, or could not remove a file."""
+        self.note(message)
+        self._counts["not_pruned"] += 1
 
     def read_with_ocr(self, pages: int) -> None:
         """Count the pages that OCR read, for the summary."""
@@ -186,6 +210,7 @@ class Report:
     def deferred(self, name: str, job: Job) -> None:
         """Report a job that waits for budget or credits."""
         self.note(f"deferred  {name}: {describe_wait(job)}")
+        self.problems[name] = Problem("deferred", describe_wait(job))
         self._count("deferred")
         self._wait_causes.add(job.waits_for)
 

@@ -8,6 +8,9 @@
 5. A run that has a server to itself, its own or a running one, prints as its cost everything that the provider billed
    during it, or says what it leaves out. That is at most the price that it showed first, and includes no unsent job
    that it replaced.
+6. Only ``--prune`` removes a result without replacing it, and only if its file is gone from the named folder or is
+   excluded. After a successful run, no such result is left unless it was edited.
+7. An index that follows the lines of ``--json`` equals the output folder, whatever ran or was killed in between.
 """
 
 import hashlib
@@ -24,6 +27,7 @@ from domain.job.states import ATTEMPT_FINAL, FINAL
 from domain.settings import Routing
 from models.jobs.records import get_job
 from models.tables import Attempt
+from tests.integration.folders.indexer import Indexer
 from tests.integration.folders.outputs import EDIT, SUFFIXES, names, read_outputs, recorded
 from tests.integration.folders.site import stamp_text
 from tests.support.samples.mixed_pdfs import mixed_pdf
@@ -76,6 +80,8 @@ class Request:
     is_local: bool = False
     is_split: bool = False
     uploads_local: bool = False
+    prunes: bool = False
+    as_json: bool = False
 
     @property
     def command(self):
@@ -98,6 +104,10 @@ class Request:
             arguments += ["--upload-local"]
         if self.is_split:
             arguments += ["--split"]
+        if self.prunes:
+            arguments += ["--prune"]
+        if self.as_json:
+            arguments += ["--json"]
         return arguments + exclusion
 
     def stamp(self, filename):
@@ -152,6 +162,7 @@ class History:
         self._sent = set()
         self._interrupted = None
         self._folders = {}
+        self._indexer = Indexer()
         self._was_stopped = False
         site.is_own_server = is_own_server
         site.has_late_bills = False
@@ -192,12 +203,14 @@ class History:
         self.log.append(f"remove({str(path)!r})")
         self._interrupted = None
         Path(path).unlink()
+        self._indexer.forget(path)
 
     def remove_folder(self, folder):
         """Delete an output folder with its record. A new one of that name is another folder."""
         self.log.append(f"remove_folder({folder!r})")
         self._interrupted = None
         shutil.rmtree(folder, ignore_errors=True)
+        self._indexer.forget(folder)
         self._tagged = {pair for pair in self._tagged if pair[0] != folder}
         self._owners = {target: paths for target, paths in self._owners.items() if target.parts[0] != folder}
         for folders in self._folders.values():
@@ -257,9 +270,18 @@ class History:
         self.log.append(f"parse({request}, kill_at={kill_at}, budget={budget})")
         before = read_outputs(request.output)
         run = self._start(request, before)
+        stale = self._stale(run, before)
+        if request.as_json:
+            self._indexer.begin(request.output)
         outcome = self._run(run, kill_at, budget, expected=() if run.inputs else (RequestRejected,))
         after = read_outputs(request.output)
-        self._check_nothing_is_destroyed(run, before, after)
+        pruned = stale - after.keys() if request.prunes else set()
+        self._check_pruning(run, outcome, {path: before[path] for path in pruned}, after)
+        self._check_nothing_is_destroyed(run, {path: before[path] for path in before.keys() - pruned}, after)
+        for path in pruned:
+            self._owners.pop(path, None)
+        if request.as_json:
+            self._check_index(run, outcome)
         if outcome.status == 0:
             self._check_outputs(run, after)
         elif outcome.status is not None:
@@ -269,6 +291,32 @@ class History:
             is_stopped = budget is not None or not run.inputs
             require(1, has_edit or may_lose_paid_result or is_stopped, "the run failed without a cause")
         return outcome
+
+    def _stale(self, run, outputs):
+        """The unedited outputs of files in the run's folder that are not its inputs."""
+        folder = Path(run.request.path).absolute()
+        stale = {
+            name for path, name in names(run.request.output).items() if path.parent == folder and path not in run.inputs
+        }
+        return {path for path, output in outputs.items() if path.with_suffix("") in stale and not output.is_edited}
+
+    def _check_pruning(self, run, outcome, pruned, after):
+        name_of = names(run.request.output)
+        for target, old in pruned.items():
+            for path in (path for path, document in run.inputs.items() if document == old.document):
+                own = [output for found, output in after.items() if found.with_suffix("") == name_of[path]]
+                has_result = any(output.document == old.document for output in own)
+                require(6, has_result, f"{target} was pruned before {path.name} had its result")
+        if run.request.prunes and outcome.status == 0 and "one that is as good" not in outcome.output:
+            require(6, not self._stale(run, after), "a stale result was not pruned")
+
+    def _check_index(self, run, outcome):
+        self._indexer.follow(outcome.lines)
+        if outcome.status is not None and run.inputs:
+            sources = {Path(line["source"]).absolute() for line in outcome.lines}
+            require(7, sources >= run.inputs.keys(), "an input has no line")
+            missed = self._indexer.differences(run.request.output)
+            require(7, not missed, f"the index has missed {missed}")
 
     def _run(self, run, kill_at, budget, expected):
         request = run.request
@@ -464,7 +512,7 @@ class History:
                 continue
             owners = self._owners.get(target, ())
             require(2, all(others.get(path) != old.document for path in owners), f"{target} was another input's")
-            path = input_of[target.with_suffix("")]
+            path = input_of.get(target.with_suffix(""))
             require(2, path in run.inputs, f"{target} was replaced, and its input was not named")
             if run.inputs[path] == old.document and self._is_local(run.request, path):
                 # A killed run may be in the middle of replacing it with another paid result.

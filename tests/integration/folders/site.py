@@ -4,6 +4,7 @@ Jobs move only while ``parse`` polls or a test asks for it, so a history can be 
 the command's own server, whose workers send every waiting job as soon as they start, and for its scratch server.
 """
 
+import json
 import logging
 import os
 import re
@@ -59,7 +60,13 @@ class Outcome:
 
     status: int | None = None
     output: str = ""
+    stdout: str = ""
     writes: int = 0
+
+    @property
+    def lines(self):
+        """What ``--json`` printed."""
+        return [json.loads(line) for line in self.stdout.splitlines()]
 
     @property
     def price(self):
@@ -231,6 +238,7 @@ class Site:
                 if thread.name == "parse":
                     thread.join()
         outcome.output = done.output
+        outcome.stdout = done.stdout
         if kill_at is not None and outcome.writes > kill_at:
             return outcome
         if done.exception is not None and not isinstance(done.exception, (SystemExit, *expected)):

@@ -71,6 +71,7 @@ class User:
 
     def parse(self):
         request = replace(self.request, has_tag=self.has_tag, is_local=self.lots.random() < 0.05)
+        request = replace(request, prunes=self.lots.random() < 0.5, as_json=self.lots.random() < 0.7)
         self.has_tag = False
         if not self.history.inputs(request.path):
             self.history.write(Path(request.path, "a.pdf"))

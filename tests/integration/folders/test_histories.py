@@ -5,7 +5,8 @@ from uuid import uuid4
 
 import pytest
 
-from parsegate.cli.parse import command, decision, earlier_jobs, fingerprints, jobs, local_only, runner
+from parsegate.cli.parse import command, decision, earlier_jobs, fingerprints, jobs, local_only, pruning, runner
+from parsegate.cli.parse.unreported_changes import UnreportedChanges
 from tests.integration.folders.history import Broken, History, Request, start_spending
 from tests.integration.folders.steps import run_history
 
@@ -140,6 +141,28 @@ def compare_after_a_resumed_stop(history):
     compare_after_a_stop(history)
 
 
+def prune_at_once(patch):
+    patch.setattr(pruning.Pruner, "_why_it_stays", lambda *_: None)
+
+
+def move_without_budget(history):
+    history.parse()
+    history.rename("in/a.pdf", "in/c.pdf")
+    history.parse(Request(tier="agentic", prunes=True), budget=0)
+
+
+def forget_changes_between_runs(patch):
+    start = UnreportedChanges.start_recording
+    patch.setattr(UnreportedChanges, "start_recording", lambda self: (start(self), self.clear()))
+
+
+def change_without_json(history):
+    history.parse(Request(as_json=True))
+    history.write("in/a.pdf")
+    history.parse()
+    history.parse(Request(as_json=True))
+
+
 def get_late_bills(history):
     history.site.has_late_bills = True
     history.parse()
@@ -159,6 +182,8 @@ def get_late_bills(history):
         (leave_continued_jobs_out_of_the_price, resume, 5),
         (leave_continued_jobs_out_of_the_cost, replace_a_job_that_was_sent, 5),
         (wait_for_no_bill, get_late_bills, 5),
+        (prune_at_once, move_without_budget, 6),
+        (forget_changes_between_runs, change_without_json, 7),
     ],
 )
 def test_a_planted_mistake_is_found(site, tmp_path, monkeypatch, plant, steps, invariant):
