@@ -1,4 +1,4 @@
-"""Keeps a spreadsheet from running text in a CSV file as a formula."""
+"""Keeps a spreadsheet from running text in a CSV file as a formula, and from converting it."""
 
 from __future__ import annotations
 

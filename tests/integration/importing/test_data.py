@@ -15,6 +15,7 @@ from models import migrations
 from models.admin.tokens import TokenScope, create_token, find_bearer, revoke_token
 from models.db.database import server_now
 from models.importing.errors import CannotImport
+from models.jobs.listing import JobFilter, list_jobs
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.money.stored_entries import store_changed_entries
 from models.storage.results import read_markdown
@@ -63,6 +64,15 @@ def test_the_target_finishes_the_jobs_and_reuses_their_results(move, simulator):
         assert world.stats()["jobs_created"] == 3
         store_changed_entries()
     assert len(move.in_target("SELECT DISTINCT user_key, tags FROM usage_entry")) == 1
+
+
+def test_names_are_found_after_the_move(move, simulator):
+    with bound_to(move.old_url), world_of(simulator, move.old) as world:
+        job = submit_letter(world, "MÜLLER")
+    move.run()
+
+    with bound_to(move.url):
+        assert [found.job_id for found in list_jobs(JobFilter(text="müller"), 2)] == [job.job_id]
 
 
 def test_the_old_folder_says_where_its_data_went(move):

@@ -91,6 +91,14 @@ def test_ambiguous_id_lists_the_candidates_and_changes_nothing(site):
     run(site, "jobs", "delete", "--yes", "abcd", status=1)
 
 
+def test_search_ignores_case_beyond_ascii_and_finds_a_name_of_hex_digits(site):
+    searches = {"müller": "MÜLLER.pdf", "ab" * 16: f"{'AB' * 16}.pdf"}
+    job_ids = {text: submit(site, name=name) for text, name in searches.items()}
+    for text, job_id in job_ids.items():
+        output = run(site, "jobs", "list", "-q", text, "--json").stdout
+        assert [one for one in job_ids.values() if one in output] == [job_id]
+
+
 def test_abbreviated_id_ignores_other_tenants(site):
     other = {"PARSEGATE_TOKEN": site.gateway.token(TokenScope.SUBMIT, "other")}
     submit(site, job_id=FIRST)
