@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Final
+from zoneinfo import ZoneInfo
 
 from domain.system import boot_clock
 
@@ -45,16 +46,16 @@ def parse_duration(text: str) -> timedelta | None:
     return int(match[1]) * _UNITS[match[2].lower()]
 
 
-def parse_deadline(text: str, now: datetime) -> datetime:
-    """Parse a duration from `now`, or an RFC 3339 time with an offset. Raise `ValueError` if it is neither."""
-    duration = parse_duration(text)
-    try:
-        return parse_utc(text.strip()) if duration is None else now + duration
-    except OverflowError:
-        raise ValueError("the time is out of range") from None
-
-
 def format_utc(moment: datetime) -> str:
     """Format a time as RFC 3339 in UTC with microseconds. The strings sort chronologically."""
     # strftime does not zero-pad years below 1000.
     return moment.astimezone(UTC).replace(tzinfo=None).isoformat(timespec="microseconds") + "Z"
+
+
+def format_local(moment: datetime, zone: ZoneInfo) -> str:
+    """Format a time for a message, to the minute: ``2027-01-31 18:00 CET``."""
+    try:
+        local = moment.astimezone(zone)
+    except OverflowError:  # The last hours of the year 9999.
+        local = moment
+    return f"{local:%Y-%m-%d %H:%M %Z}"

@@ -25,6 +25,7 @@ from pydantic import (
     ValidationError,
 )
 
+from domain.clock import parse_duration
 from domain.config.home_paths import LOCATION_SETTINGS, advise_on_data_dir, locate
 from domain.config.proxies import Proxies, parse_proxy_hosts, proxy_variables
 from domain.config.safeguards import describe_misspelt_safeguards, is_local
@@ -70,7 +71,9 @@ from domain.spelling import spelled_as
 SIMULATOR_KEY: Final = "llx-simulator"
 """The API key that `--simulator` uses. The real provider does not accept it."""
 DEFAULT_BASE_URL: Final = "https://api.cloud.llamaindex.ai"
-_RATE = re.compile(r"([0-9]{1,9}) */ *([0-9]{1,9})")
+_MAX_WINDOW_S = 999_999_999
+"""The most that `_RATE` reads as seconds, the form in which a limit is stored."""
+_RATE = re.compile(r"(?P<count>[0-9]{1,9}) *(/|per ) *(?P<length>[0-9]{1,9})? *(?P<unit>[A-Za-z]+)?")
 
 
 class Mode(StrEnum):
@@ -116,11 +119,23 @@ class Rate:
 
 
 def parse_rate(text: object) -> Rate:
-    """Parse a rate such as ``50/10`` (50 calls in 10 seconds). Raise `ValueError` if it is malformed or zero."""
+    """Parse a rate: ``50/10`` (50 calls in 10 seconds), ``10/s`` or ``20/min``. Raise `ValueError` if it is invalid."""
     match = _RATE.fullmatch(text) if isinstance(text, str) else None
-    if match is None or not int(match[1]) or not int(match[2]):
-        raise ValueError("must be COUNT/SECONDS with both numbers at least 1, such as 50/10")
-    return Rate(int(match[1]), int(match[2]))
+    if match is not None:
+        rate = Rate(int(match["count"]), _window_seconds(match["length"], match["unit"]))
+        if rate.count and rate.seconds:
+            return rate
+    raise ValueError("must be COUNT/SECONDS with both numbers at least 1, such as 50/10, 10/s or 20/min")
+
+
+def _window_seconds(length: str | None, unit: str | None) -> int:
+    """Return the length of a rate's window, or 0 if it is invalid."""
+    if unit is None:
+        return int(length or 0)
+    duration = parse_duration(f"{length or 1}{unit}")
+    if duration is None or duration.total_seconds() > _MAX_WINDOW_S:
+        return 0
+    return int(duration.total_seconds())
 
 
 def parse_rates(text: object) -> tuple[Rate, ...]:
@@ -275,7 +290,7 @@ class Settings(BaseModel):
     )
     """Dollars per credit. Unset: the list price of `PARSEGATE_PLAN`."""
     parse_limit: RateLimit = _setting("PARSEGATE_PARSE_LIMIT", default=(Rate(500, 10),))
-    """Rate limit for creating parse jobs, as COUNT/SECONDS. Combine windows with commas: `50/1,500/60`. `parsegate
+    """Rate limit for creating parse jobs, as COUNT/SECONDS. Combine windows with commas: `50/s,500/min`. `parsegate
     limits set` overrides it until `parsegate limits set parse default`.
     """
     upload_limit: RateLimit = _setting("PARSEGATE_UPLOAD_LIMIT", default=(Rate(50, 1),))

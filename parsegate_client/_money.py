@@ -43,6 +43,10 @@ def budgets(connection: Connection) -> Operation[list[Budget]]:
     return connection.json("GET", "/v1/budget", lambda body: [Budget.from_json(each) for each in body["budgets"]])
 
 
+def remove_budget(connection: Connection, name: str) -> Operation[int]:
+    return connection.json("DELETE", "/v1/budget", lambda body: int(body["released_jobs"]), params={"budget": name})
+
+
 def usage(connection: Connection, parameters: Mapping[str, Any]) -> Operation[Usage]:
     def decode(body: Any) -> Usage:
         return Usage.from_json(body, rows=[UsageRow.from_json(row) for row in body["rows"]])

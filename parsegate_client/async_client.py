@@ -172,6 +172,10 @@ class AsyncClient:
         """List the budgets that the token may see."""
         return await self._run(_money.budgets(self._connection))
 
+    async def remove_budget(self, name: str) -> int:
+        """Remove a budget, such as `tenant:acme/month`, with an admin token. Return how many jobs that releases."""
+        return await self._run(_money.remove_budget(self._connection, name))
+
     async def usage(
         self,
         by: str | list[str] | None = None,

@@ -205,6 +205,10 @@ class Client:
         """List the budgets that the token may see."""
         return self._run(_money.budgets(self._connection))
 
+    def remove_budget(self, name: str) -> int:
+        """Remove a budget, such as `tenant:acme/month`, with an admin token. Return how many jobs that releases."""
+        return self._run(_money.remove_budget(self._connection, name))
+
     def usage(
         self,
         by: str | list[str] | None = None,

@@ -217,6 +217,7 @@ class Budget(Record):
     spent_credits: float = field(repr=False)
     reserved_credits: float = field(repr=False)
     free_credits: float | None = field(default=None, repr=False)
+    waiting_jobs: int = field(default=0, repr=False)
 
 
 @dataclass(frozen=True, kw_only=True)

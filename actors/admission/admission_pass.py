@@ -36,8 +36,7 @@ class Shortage:
         else:
             free, limit = (format_credits(allowance_credits(amount)) for amount in (refusal.free, refusal.limit))
             left = f"{free} of {limit} credits left, and this job needs {needed}"
-        budget = refusal.key.description
-        return cls(f"{budget[:1].upper()}{budget[1:]} has {left}.", refusal.window.ends_at, str(refusal.key))
+        return cls(f"{refusal.key.title} has {left}.", refusal.window.ends_at, str(refusal.key))
 
     @classmethod
     def from_account(cls, account: Exhausted) -> Shortage:

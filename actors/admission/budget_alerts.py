@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from actors.context import Context, log
+from domain.money.alert_texts import exhausted_text, threshold_text
 from domain.money.amounts import allowance_usd, format_credits, to_credits, to_usd
 from domain.money.budgets import BudgetKey, Period, window_at
 from domain.settings import OnExhausted
@@ -48,24 +49,32 @@ def report_exhausted(context: Context, refusal: Refusal) -> None:
             return
         amounts = {"limit": refusal.limit, "free": refusal.free}
         data = _event_data(context, refusal.key, refusal.window.name, amounts, now)
-        publish_alert(context, EventType.EXHAUSTED, str(refusal.key), data, now)
+        policy = context.settings.on_budget_exhausted
+        price = context.settings.prices_at(now).usd_per_credit
+        text = exhausted_text(
+            refusal.key, refusal.window.name, policy, free=refusal.free, limit=refusal.limit, price=price
+        )
+        publish_alert(context, EventType.EXHAUSTED, data, text, now)
         fields = {"budget": str(refusal.key), "window": refusal.window.name}
-        message = f"budget exhausted, {_CONSEQUENCES[context.settings.on_budget_exhausted]}"
+        message = f"budget exhausted, {_CONSEQUENCES[policy]}"
         after_commit(lambda: log.warning(message, **fields))
 
 
-def publish_alert(context: Context, event_type: EventType, budget: str, data: Mapping[str, Any], now: datetime) -> None:
+def publish_alert(context: Context, event_type: EventType, data: Mapping[str, Any], text: str, now: datetime) -> None:
     """Add a budget's event to the outbox, for the events exchange and the alert URL. Call it in a transaction."""
     setting = context.settings.budget_alert_url
     url = None if setting is None else setting.get_secret_value()
-    context.events.publish(event_type, budget, data, now, url=url)
+    context.events.publish(event_type, data["budget"], data, now, url=url, text=text)
 
 
 def _report(context: Context, crossed: Crossed, now: datetime) -> None:
     amounts = {"limit": crossed.limit, "spent": crossed.spent, "reserved": crossed.reserved}
+    price = context.settings.prices_at(now).usd_per_credit
+    used = crossed.spent + crossed.reserved
     for percent in crossed.percents:
         data = {"percent": percent, **_event_data(context, crossed.key, crossed.window_name, amounts, now)}
-        publish_alert(context, EventType.THRESHOLD, str(crossed.key), data, now)
+        text = threshold_text(crossed.key, crossed.window_name, percent, used=used, limit=crossed.limit, price=price)
+        publish_alert(context, EventType.THRESHOLD, data, text, now)
     fields = {
         "budget": str(crossed.key),
         "window": crossed.window_name,

@@ -10,6 +10,7 @@ from uuid import UUID
 from actors.admission.admission_pass import Shortage
 from actors.context import Context
 from actors.transitions import apply, continue_with
+from domain.clock import format_local
 from domain.errors import RequestRejected
 from domain.job import events
 from domain.job.coverage import awaits_routing, coverage_of, inherited_pages, is_split, is_spreadsheet, needed_pages
@@ -228,7 +229,8 @@ def defer(
     job = snapshot.job
     until = shortage.until
     relief = "credits are available" if shortage.waits_for == ACCOUNT else "the budget is raised"
-    message = f"{shortage.message} The job is deferred until {until:%Y-%m-%d %H:%M} UTC, or until {relief}."
+    local_time = format_local(until, context.settings.budget_timezone)
+    message = f"{shortage.message} The job is deferred until {local_time}, or until {relief}."
     if job.parsed_pages and needed_pages(job):
         message = f"Still to parse: {needed_pages(job).describe_with_noun()}. {message}"
     # The job gives up its headroom: it can start again as soon as its lowest page limit fits.

@@ -14,6 +14,7 @@ from actors.transitions import apply
 from domain.clock import format_utc
 from domain.errors import CreditsExhausted, RequestRejected
 from domain.job import events
+from domain.money.alert_texts import no_credits_text
 from domain.settings import OnExhausted
 from domain.wire.events import EventType
 from models.admin.credit_outage import begin_outage, end_outage, is_probe
@@ -45,7 +46,9 @@ def record_exhaustion(context: Context, error: CreditsExhausted) -> Exhausted:
     with transaction():
         if begin_outage(now):
             data = {"budget": "account", "until": format_utc(account.until), "why": account.message}
-            publish_alert(context, EventType.EXHAUSTED, "account", data, now)
+            publish_alert(
+                context, EventType.EXHAUSTED, data, no_credits_text(context.settings.on_budget_exhausted), now
+            )
             log.error("provider account has no credits left", until=str(account.until), error=account.message)
         mark_exhausted(account.until, account.message, now=now)
     context.flags.invalidate()

@@ -30,7 +30,7 @@ _BAD_PASSWORD: Final = (
 
 def parse_dollars(text: object) -> Decimal | None:
     """Parse a budget in dollars. None means unlimited."""
-    amount = parse_amount_or_unlimited(str(text), Unit.USD)
+    amount = parse_amount_or_unlimited(str(text), Unit.USD, point_is_decimal=True)
     return None if amount is None else amount.value
 
 

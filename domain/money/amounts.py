@@ -31,6 +31,8 @@ _AMOUNT: Final = re.compile(
 )
 _THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}((,\d{3})+\.\d+|(,\d{3}){2,})")
 """Commas that cannot be decimal commas, because there are several or a decimal point follows."""
+_AMBIGUOUS: Final = re.compile(r"(?P<whole>[1-9]\d{0,2})(?P<mark>[,.])(?P<rest>\d{3})")
+"""One mark before three digits, which separates thousands in some countries and decimals in others."""
 _CURRENCY_CODE: Final = re.compile(r"[a-z]{3} ?[\d.,]+|\$?[\d.,]+ ?([a-z]{3}|euros?|pounds?)")
 _MAX_AMOUNT_CHARS: Final = 100
 _MAX_EXPONENT: Final = 400
@@ -58,11 +60,12 @@ class Amount:
         return Millicredits(int(self.value * MILLI))
 
 
-def parse_amount(text: str, unit: Unit | None = None) -> Amount:
-    """Parse dollars (``5``, ``$5``, ``5 USD``, ``1,000.50``) or credits (``8000 credits``).
+def parse_amount(text: str, unit: Unit | None = None, *, point_is_decimal: bool = False) -> Amount:
+    """Parse dollars (``5``, ``$1,000``, ``5 USD``, ``1,000.50``) or credits (``10,000 credits``).
 
     Args:
         unit: the only unit allowed, which the text may omit. None allows both, and a bare number is dollars.
+        point_is_decimal: whether ``1.000`` is one, as in a JSON number or a setting. Otherwise it is refused.
 
     Raises:
         ValueError: the message starts with "must" and names the cause.
@@ -74,8 +77,11 @@ def parse_amount(text: str, unit: Unit | None = None) -> Amount:
     named = Unit.CREDITS if match["credits"] else Unit.USD if match["prefix"] or match["usd"] else None
     if (match["credits"] and match["prefix"]) or (unit and named and unit is not named):
         raise ValueError(f"must be in {'credits, not dollars' if unit is Unit.CREDITS else 'dollars, not credits'}")
+    ambiguous = _AMBIGUOUS.fullmatch(number)
+    if ambiguous and not (point_is_decimal and ambiguous["mark"] == "."):
+        _check_meaning(ambiguous, named or unit or Unit.USD, names_unit=named is not None)
     try:
-        value = Decimal(number.replace(",", "") if _THOUSANDS.fullmatch(number) else number)
+        value = Decimal(number.replace(",", "") if ambiguous or _THOUSANDS.fullmatch(number) else number)
     except ArithmeticError:
         raise ValueError(_describe_bad_number(number, unit)) from None
     is_credits = (named or unit) is Unit.CREDITS
@@ -86,10 +92,22 @@ def parse_amount(text: str, unit: Unit | None = None) -> Amount:
     return Amount(value.copy_abs(), Unit.CREDITS if is_credits else Unit.USD)
 
 
+def _check_meaning(number: re.Match[str], unit: Unit, *, names_unit: bool) -> None:
+    """Refuse a match of `_AMBIGUOUS`, unless it is written as Parsegate prints amounts: ``$1,000`` or ``$1.125``."""
+    whole, mark, rest = number.groups()
+    has_needless_zero = mark == "." and rest.endswith("0")
+    if names_unit and not has_needless_zero:
+        return
+    decimal = f"{whole}.{rest}".rstrip("0").rstrip(".")
+    if not rest.endswith("0"):
+        decimal = f"${decimal}" if unit is Unit.USD else f"{decimal} credits"
+    name = "comma" if mark == "," else "point"
+    raise ValueError(
+        f"must be written {whole}{rest} or {decimal}: the {name} is ambiguous, as it can mark thousands or decimals"
+    )
+
+
 def _describe_bad_number(number: str, unit: Unit | None) -> str:
-    if re.fullmatch(r"[1-9]\d{0,2},\d{3}", number):
-        whole, decimal = number.replace(",", ""), number.replace(",", ".").rstrip("0").rstrip(".")
-        return f"must be written {whole} or {decimal}: the comma is ambiguous, as it can mark thousands or decimals"
     if re.fullmatch(r"[\d.]*,[\d.,]*", number):
         return "must have a point for decimals and no comma, such as 1234.50"
     has_symbol = any(unicodedata.category(character) == "Sc" for character in number)
@@ -99,12 +117,12 @@ def _describe_bad_number(number: str, unit: Unit | None) -> str:
     return f"must be an amount in {examples[unit] if unit else ' or '.join(examples.values())}"
 
 
-def parse_amount_or_unlimited(text: str, unit: Unit | None = None) -> Amount | None:
+def parse_amount_or_unlimited(text: str, unit: Unit | None = None, *, point_is_decimal: bool = False) -> Amount | None:
     """Like `parse_amount`, but return None for ``unlimited``."""
     if text.strip().lower() == "unlimited":
         return None
     try:
-        return parse_amount(text, unit)
+        return parse_amount(text, unit, point_is_decimal=point_is_decimal)
     except ValueError as error:
         # A message with a colon already says exactly what to change.
         raise ValueError(str(error) if ":" in str(error) else f"{error}, or 'unlimited'") from None

@@ -6,7 +6,7 @@ An attempt reserves in every budget that applies to it, or in none. A day or mon
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
@@ -24,6 +24,8 @@ from domain.spelling import canonical_name
 
 CHANGED_BY_SETTING: Final = "setting"
 """The `changed_by` value of a limit that comes from the settings."""
+_LAST_LOCAL_TIME: Final = datetime(9999, 12, 30, tzinfo=UTC)
+"""A later time has no date in some time zones."""
 
 
 class BudgetScope(StrEnum):
@@ -124,15 +126,22 @@ class BudgetKey:
     @property
     def description(self) -> str:
         """A phrase for messages, such as ``the daily budget of tenant acme``."""
+        return self.describe(str)
+
+    @property
+    def title(self) -> str:
+        """The description at the start of a sentence. A name keeps its case."""
+        return "The" + self.description.removeprefix("the")
+
+    def describe(self, quote: Callable[[str], str]) -> str:
+        """Return the description, with each name that a person chose passed through `quote`."""
         adjective = "daily" if self.period is Period.DAY else "monthly"
         if self.scope is BudgetScope.GLOBAL:
             return f"the {adjective} budget"
-        if self.scope is BudgetScope.EACH_USER:
-            return f"the {adjective} budget of each user"
-        if self.scope is BudgetScope.EACH_TENANT:
-            return f"the {adjective} budget of each tenant"
-        where = f" in tenant {self.tenant}" if self._names_tenant else ""
-        return f"the {adjective} budget of {self.scope.value} {self.subject}{where}"
+        if self.scope.is_default:
+            return f"the {adjective} budget of {self.scope.value.replace('-', ' ')}"
+        where = f" in tenant {quote(self.tenant)}" if self._names_tenant else ""
+        return f"the {adjective} budget of {self.scope.value} {quote(self.subject)}{where}"
 
     @property
     def is_private(self) -> bool:
@@ -232,6 +241,15 @@ def window_at(period: Period, moment: datetime, zone: ZoneInfo) -> Window:
     while moment >= (window := _window(period, first, zone)).ends_at:
         first = _next_first_day(period, first)
     return window
+
+
+def count_windows(period: Period, start: datetime, end: datetime, zone: ZoneInfo) -> int:
+    """Return how many days or months a span of time touches. An increase applies in full to each of them."""
+    first = start.astimezone(zone)
+    last = min(end - timedelta(microseconds=1), _LAST_LOCAL_TIME).astimezone(zone)
+    if period is Period.DAY:
+        return (last.date() - first.date()).days + 1
+    return (last.year - first.year) * 12 + last.month - first.month + 1
 
 
 @lru_cache

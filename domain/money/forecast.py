@@ -11,7 +11,7 @@ of a day's spending. For ``L`` remaining and ``n`` observed days, the total devi
 n)``, which covers both daily variation and error in the rate. `low` and `high` are 1.28 deviations away (an 80%
 interval), but never below the amount already spent or reserved.
 
-The forecast is of demand and ignores the limit. `reaches_limit_at` says when demand reaches it.
+No amount exceeds what the limits allow. `reaches_limit_at` says when demand reaches the window's limit.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import dropwhile
-from math import sqrt
+from math import inf, sqrt
 from statistics import fmean, stdev
 from typing import Final
 
@@ -71,6 +71,7 @@ def forecast(
     window: Window,
     now: datetime,
     limit: int | None = None,
+    ceiling: int | None = None,
 ) -> Forecast:
     """Forecast a window's total by the method in the module docstring.
 
@@ -81,6 +82,7 @@ def forecast(
         day: the day that contains `now`.
         window: that day or its month.
         limit: the window's limit; None means unlimited.
+        ceiling: the highest total that other limits allow, such as a daily one in a month.
     """
     history = list(dropwhile(lambda spent: not spent, past))[-WEEK_DAYS:]
     elapsed = min(max((now - day.starts_at) / (day.ends_at - day.starts_at), 0.0), 1.0)
@@ -89,12 +91,17 @@ def forecast(
     rest = rate.today * (1 - elapsed) + rate.later * later_days
     remaining_days, observed_days = 1 - elapsed + later_days, max(len(history) + elapsed, MIN_ELAPSED_DAYS)
     spread = Z_80_PERCENT * rate.deviation * sqrt(remaining_days + remaining_days * remaining_days / observed_days)
+    allowed = min((amount for amount in (limit, ceiling) if amount is not None), default=inf)
+    room = max(0, allowed - committed)
+    reaches_limit_at = None
+    if limit is not None and limit == allowed:
+        reaches_limit_at = _limit_reached_at(limit - committed, rate, day, window, now)
     return Forecast(
-        expected=_millicredits(committed + rest),
-        low=_millicredits(committed + max(0.0, rest - spread)),
-        high=_millicredits(committed + rest + spread),
+        expected=_millicredits(committed + min(room, rest)),
+        low=_millicredits(committed + min(room, max(0.0, rest - spread))),
+        high=_millicredits(committed + min(room, rest + spread)),
         past_days=len(history),
-        reaches_limit_at=None if limit is None else _limit_reached_at(limit - committed, rate, day, window, now),
+        reaches_limit_at=reaches_limit_at,
     )
 
 
@@ -115,7 +122,7 @@ def _limit_reached_at(remaining: int, rate: _SpendRate, day: Window, window: Win
     left_today = rate.today * ((day.ends_at - now) / (day.ends_at - day.starts_at))
     if remaining < left_today:
         return now + (day.ends_at - day.starts_at) * (remaining / rate.today)
-    days = (remaining - left_today) / rate.later if rate.later else float("inf")
+    days = (remaining - left_today) / rate.later if rate.later else inf
     return day.ends_at + _DAY * days if days < (window.ends_at - day.ends_at) / _DAY else None
 
 

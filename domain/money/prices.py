@@ -259,7 +259,8 @@ def _parse_credits(text: str) -> dict[str, Millicredits]:
 
 def _parse_usd(text: str) -> Decimal:
     with suppress(ValueError):
-        if MIN_USD_PER_CREDIT <= (price := parse_amount(text, Unit.USD).value) <= MAX_USD_PER_CREDIT:
+        price = parse_amount(text, Unit.USD, point_is_decimal=True).value
+        if MIN_USD_PER_CREDIT <= price <= MAX_USD_PER_CREDIT:
             return price
     raise ValueError(
         f"must be US dollars per credit, from {MIN_USD_PER_CREDIT:f} to {MAX_USD_PER_CREDIT:,}, with no comma"

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import datetime
 from enum import StrEnum
 from typing import Final, TypeVar
 from zoneinfo import ZoneInfo
 
-from domain.clock import parse_duration
+from domain.clock import format_local
 from domain.errors import RequestRejected
 from domain.ids import ID_RULE, CallerId, parse_caller_id
 from domain.money.amounts import Amount, parse_amount, parse_amount_or_unlimited
 from domain.spelling import canonical_name
-from domain.time_ranges import parse_bound
+from domain.time_ranges import DEADLINE_RULE, parse_deadline
 
 MAX_NAME_LENGTH: Final = 200
-DATE_LENGTH: Final = len("2027-01-31")
 
 E = TypeVar("E", bound=StrEnum)
 
@@ -51,21 +49,11 @@ def parse_money(label: str, text: str, *, allow_unlimited: bool = True) -> Amoun
 
 
 def parse_end(label: str, text: str, now: datetime, zone: ZoneInfo) -> datetime:
-    """Parse a duration from now, a date (its end) or a future time. A time without an offset is in `zone`."""
-    end = _parse_moment(label, text.strip(), now, zone)
+    """Parse a deadline that is in the future."""
+    try:
+        end = parse_deadline(text, now, zone)
+    except ValueError:
+        raise RequestRejected(f"{label} must be {DEADLINE_RULE}.") from None
     if end <= now:
-        raise RequestRejected(f"{label} must be in the future. It is now {now.astimezone(zone):%Y-%m-%d %H:%M %Z}.")
+        raise RequestRejected(f"{label} must be in the future. It is now {format_local(now, zone)}.")
     return end
-
-
-def _parse_moment(label: str, text: str, now: datetime, zone: ZoneInfo) -> datetime:
-    with suppress(ValueError, OverflowError):
-        if (duration := parse_duration(text)) is not None:
-            return now + duration
-        moment = datetime.fromisoformat(text)
-        if len(text) <= DATE_LENGTH:
-            moment = parse_bound(text, now, zone, is_end=True)
-        moment = moment.replace(tzinfo=moment.tzinfo or zone).astimezone(UTC)
-        moment.astimezone(zone)  # It must be possible to display it.
-        return moment
-    raise RequestRejected(f"{label} must be a duration (12h, 90d), a date (2027-01-31) or a time (2027-01-31 18:00).")

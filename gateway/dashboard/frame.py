@@ -82,6 +82,7 @@ NOTICES: Final[Mapping[str, str]] = {
     "replayed": "Message replayed.",
     "dropped": "Message dropped.",
     "budget": "Budget saved.",
+    "budget_removed": "Budget removed.",
     "budget_unused": "Budget saved, but no token or job has this name or id yet. Check the spelling.",
     "explained": "Explanation saved.",
     "token_saved": "Token saved.",

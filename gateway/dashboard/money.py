@@ -29,9 +29,10 @@ from domain.reach import Reach
 from domain.settings import SIMULATOR_KEY, Settings
 from gateway.v1.money.budget import MAX_LISTED_USERS, inherited_by_default, visible_balances
 from models.admin.tokens import Bearer, TokenScope
+from models.jobs.budget_waits import count_by_budget
 from models.jobs.user_names import UserName, latest_user_names
 from models.money import drifts
-from models.money.budgets import Balance, find_balances
+from models.money.budgets import Balance, find_balances, find_ended_tokens
 from models.money.dollar_limits import Dollars, in_dollars
 from models.money.forecasts import forecast_budgets
 from models.money.price_history import budget_rate_history, past_prices
@@ -41,6 +42,7 @@ from models.tables import Job
 
 BUDGETS_PATH: Final = "/dashboard/budgets"
 MAX_TENANTS: Final = 20
+_MEMBERS: Final = {BudgetScope.EACH_USER: "user", BudgetScope.EACH_TENANT: "tenant"}
 
 
 @dataclass(frozen=True)
@@ -75,12 +77,16 @@ class BudgetView:
         thresholds: the marks on that bar, in percent.
         level: ``calm``, ``near`` (from the last threshold below 100) or ``full``.
         alert: a message about the highest threshold reached, if any.
+        member: ``user`` or ``tenant`` for a default limit, which each of them gets; otherwise None.
+        extra_total: a sentence about the increase's total, if it lasts into another day or month.
+        waiting: how many of the viewer's jobs wait for it.
+        is_unused: its token is revoked or expired, and no job waits for it.
     """
 
     key: str
     name: str
     is_global: bool
-    is_each_user: bool
+    member: str | None
     is_inherited: bool
     limit: Amount | None
     allowed: Amount | None
@@ -88,6 +94,9 @@ class BudgetView:
     reserved: Amount
     remaining: Amount | None
     extra: tuple[Amount, str] | None
+    extra_total: str | None
+    waiting: int
+    is_unused: bool
     spent_percent: float | None
     reserved_percent: float | None
     thresholds: Sequence[int]
@@ -101,7 +110,7 @@ class BudgetView:
 
 @dataclass(frozen=True)
 class UserView:
-    """A user's balance under ``each-user``. `key` is that of the user's budget."""
+    """A user's balance under ``each-user``, or a tenant's under ``each-tenant``. `key` is that of their budget."""
 
     key: str
     user: str
@@ -114,8 +123,9 @@ class UserView:
 
 @dataclass(frozen=True)
 class UsersView:
-    """The users who have reserved or spent under an ``each-user`` budget. `listed` has those who spent most."""
+    """The users or tenants (`member`) that have reserved or spent under a default. `listed` has the top spenders."""
 
+    member: str
     period: Period
     active: int
     exhausted: int
@@ -147,7 +157,7 @@ class MoneyOverview:
 
     Args:
         audience: the tenants or user whose spending is shown.
-        users: for an admin, the users under each ``each-user`` budget, by its key.
+        users: for an admin, the users or tenants under each default, by its key.
         others: the number of tenants beyond those shown and their total, if any.
         open_drifts: the number of unexplained discrepancies.
         differs_from_budget: a daily budget for the same jobs has spent another amount than `total`.
@@ -245,7 +255,6 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings, *, all_user
     formatter, day = Formatter.at(now, settings), window_at(Period.DAY, now, zone)
     visible = [one for one in visible_balances(bearer, now, zone) if not one.is_placeholder]
     users = inherited_by_default(bearer, visible, now, zone)
-    by_budget = forecast_budgets(visible, now, zone)
     spent = _spent_today(day, viewer, formatter)
     tenants, others = tenant_views(spent.tenants)
     return MoneyOverview(
@@ -256,8 +265,8 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings, *, all_user
         is_simulated=settings.api_key is not None and settings.api_key.get_secret_value() == SIMULATOR_KEY,
         rate=settings.prices_at(now).rate,
         has_no_daily_budget=all(balance.is_placeholder for balance in find_balances([GLOBAL_DAY], now, zone)),
-        budgets=[budget_view(each, by_budget[each.key], settings.thresholds, formatter) for each in visible],
-        users={str(key): _users_view(key.period, found, formatter, all_users) for key, found in users.items()},
+        budgets=budget_views(visible, viewer, formatter),
+        users={str(key): _users_view(key, found, formatter, all_users) for key, found in users.items()},
         total=Amount.of(spent.total.usd, spent.total.billed),
         differs_from_budget=_differs_from_budget(spent, visible, viewer),
         hours=hour_views(day, spent.days, formatter),
@@ -279,20 +288,20 @@ def _differs_from_budget(spent: Breakdown, balances: Sequence[Balance], viewer: 
     return any(balance.spent < total for balance in daily if balance.key.scope in covering)
 
 
-def _users_view(period: Period, balances: Sequence[Balance], formatter: Formatter, all_users: bool) -> UsersView:
+def _users_view(default: BudgetKey, balances: Sequence[Balance], formatter: Formatter, all_users: bool) -> UsersView:
     rates = budget_rate_history(formatter.settings)
     shown = balances if all_users else balances[:MAX_LISTED_USERS]
-    names = _user_names([balance.key for balance in shown])
+    names = _user_names([balance.key for balance in shown if balance.key.scope is BudgetScope.USER])
     listed = []
     for balance in shown:
         key, dollars = balance.key, in_dollars(balance, rates, formatter.now)
         used = Amount.of(dollars.spent + dollars.reserved, balance.used)
         _, _, remaining = _format_allowances(balance, dollars)
-        name = names[key.tenant].get(UUID(key.internal_subject))
+        name = names[key.tenant].get(UUID(key.internal_subject)) if key.scope is BudgetScope.USER else None
         is_full = balance.remaining == 0
         listed.append(UserView(str(key), key.subject, name, key.tenant, used, remaining, is_full=is_full))
     exhausted = sum(balance.remaining == 0 for balance in balances)
-    return UsersView(period, len(balances), exhausted, listed)
+    return UsersView(_MEMBERS[default.scope], default.period, len(balances), exhausted, listed)
 
 
 def _user_names(keys: Sequence[BudgetKey]) -> dict[str, dict[UUID, UserName]]:
@@ -311,11 +320,27 @@ def describe_day(day: Window, zone: ZoneInfo) -> str:
     return f"{begins:%H:%M %Z} to {ends:%H:%M %Z} the next day ({zone.key}){change}"
 
 
-def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int], formatter: Formatter) -> BudgetView:
+def budget_views(balances: Sequence[Balance], viewer: Viewer, formatter: Formatter) -> list[BudgetView]:
+    """Load what the cards of these budgets show."""
+    keys = [balance.key for balance in balances]
+    forecasts = forecast_budgets(balances, formatter.now, formatter.zone)
+    waiting = count_by_budget(keys, viewer.reach)
+    ended = find_ended_tokens(keys, formatter.now)
+    return [
+        budget_view(balance, forecasts[key], formatter, waiting=waiting[key], has_ended=key in ended)
+        for key, balance in zip(keys, balances, strict=True)
+    ]
+
+
+def budget_view(
+    balance: Balance, forecast: Forecast, formatter: Formatter, *, waiting: int = 0, has_ended: bool = False
+) -> BudgetView:
+    """Format a budget. `has_ended` means that its token is revoked or expired."""
+    thresholds = formatter.settings.thresholds
+    is_unused = has_ended and not waiting
     used, limit = balance.spent + balance.reserved, balance.limit
     crossed = [] if not limit else reached_thresholds(thresholds, used, limit)
     is_full = limit is not None and used >= limit
-    near = max((percent for percent in thresholds if percent < 100), default=100)
     spent_percent = _percent_of(balance.spent, limit)
     dollars = formatter.dollars(balance)
     base_limit, allowed, remaining = _format_allowances(balance, dollars)
@@ -323,7 +348,7 @@ def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int],
         key=str(balance.key),
         name=_budget_title(balance),
         is_global=balance.key.scope is BudgetScope.GLOBAL,
-        is_each_user=balance.key.scope is BudgetScope.EACH_USER,
+        member=_MEMBERS.get(balance.key.scope),
         is_inherited=balance.is_inherited,
         limit=base_limit,
         allowed=allowed,
@@ -331,18 +356,28 @@ def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int],
         reserved=Amount.of(dollars.reserved, balance.reserved),
         remaining=remaining,
         extra=_format_extra(balance, dollars, formatter),
+        extra_total=_describe_extra_total(balance, dollars, formatter),
+        waiting=waiting,
+        is_unused=is_unused,
         spent_percent=spent_percent,
         reserved_percent=None
         if spent_percent is None
         else min(100 - spent_percent, _percent_of(balance.reserved, limit) or 0),
         thresholds=[percent for percent in thresholds if 0 < percent < 100],
         percent=None if limit is None else f"{used * 100 // limit}%" if limit else "100%",
-        level="full" if is_full else "near" if near in crossed else "calm",
-        alert=_format_alert(is_full, crossed, balance, formatter),
+        level="calm" if is_unused else _level(is_full, crossed, thresholds),
+        alert=None if is_unused else _format_alert(is_full, crossed, balance, formatter),
         forecast=_format_forecast(forecast, balance, dollars, formatter),
         ends=formatter.time(balance.window.ends_at),
         resets="midnight" if balance.key.period is Period.DAY else "the end of the month",
     )
+
+
+def _level(is_full: bool, crossed: Sequence[int], thresholds: Sequence[int]) -> str:
+    if is_full:
+        return "full"
+    near = max((percent for percent in thresholds if percent < 100), default=100)
+    return "near" if near in crossed else "calm"
 
 
 def _budget_title(balance: Balance) -> str:
@@ -376,6 +411,14 @@ def _format_extra(balance: Balance, dollars: Dollars, formatter: Formatter) -> t
     return extra, formatter.time(balance.extra_until)
 
 
+def _describe_extra_total(balance: Balance, dollars: Dollars, formatter: Formatter) -> str | None:
+    count = balance.count_extra_windows(formatter.now, formatter.zone)
+    if count <= 1:
+        return None
+    total = format_usd(dollars.extra * count)
+    return f"Each of {count:,} {balance.key.period}s gets the whole increase: {total} in total."
+
+
 def _percent_of(amount: int, limit: int | None) -> float | None:
     if limit is None:
         return None
@@ -393,15 +436,16 @@ def _format_alert(is_full: bool, crossed: Sequence[int], balance: Balance, forma
 
 def _format_forecast(forecast: Forecast, balance: Balance, dollars: Dollars, formatter: Formatter) -> str:
     window = "day" if balance.key.period is Period.DAY else "month"
+    if balance.remaining == 0:
+        return f"At this limit, nothing more is spent before the end of the {window}."
     if not forecast.high:
         return f"No spending so far, and none forecast for the rest of the {window}."
+    if forecast.reaches_limit_at is not None:
+        return f"Forecast: spending stops at the limit at about {formatter.time(forecast.reaches_limit_at)}."
     amounts = forecast.low, forecast.expected, forecast.high
     low, middle, high = (format_usd_estimate(dollars.total_of(amount)) for amount in amounts)
-    message = f"Forecast: about {middle} by the end of the {window} (likely {low} to {high})."
-    limit_reached_at = forecast.reaches_limit_at
-    if limit_reached_at is not None and limit_reached_at > formatter.now:
-        message += f" Expected to reach the limit at about {formatter.time(limit_reached_at)}."
-    return message
+    spread = "" if low == high else f" (likely {low} to {high})"
+    return f"Forecast: about {middle} by the end of the {window}{spread}."
 
 
 def hours_of(day: Window) -> list[Window]:

@@ -10,10 +10,11 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Any, Final
 from uuid import UUID, uuid4
+from zoneinfo import ZoneInfo
 
 from peewee import IntegrityError
 
-from domain.clock import format_utc
+from domain.clock import format_local, format_utc
 from domain.errors import NotFound, RequestConflict, RequestRejected, StoreUnavailable
 from domain.ids import CallerId, external_id, internal_id, token_digest
 from domain.job.submission import DEFAULT_TENANT, NO_USER
@@ -171,18 +172,18 @@ def describe_access(token: Token) -> str:
     return f"{own} It shares pages with the tenant's other users, so a file is paid for once."
 
 
-def check_grant(bearer: Bearer, expires_at: datetime | None, user_id: UUID | None) -> None:
+def check_grant(bearer: Bearer, expires_at: datetime | None, user_id: UUID | None, zone: ZoneInfo) -> None:
     """Keep a token from escaping its own expiry or user through a token that it creates. Raises `RequestRejected`."""
-    check_granted_expiry(bearer, expires_at)
+    check_granted_expiry(bearer, expires_at, zone)
     check_granted_user(bearer, user_id)
 
 
-def check_granted_expiry(bearer: Bearer, expires_at: datetime | None) -> None:
+def check_granted_expiry(bearer: Bearer, expires_at: datetime | None, zone: ZoneInfo) -> None:
     """Raise `RequestRejected` if a token would outlive the one that grants it."""
     own = get_token(bearer.token_id)
     if own.expires_at is not None and (expires_at is None or expires_at > own.expires_at):
         raise RequestRejected(
-            f"Your token expires at {own.expires_at:%Y-%m-%d %H:%M} UTC and cannot grant access beyond that. "
+            f"Your token expires at {format_local(own.expires_at, zone)} and cannot grant access beyond that. "
             "Give an earlier expiry, or use 'parsegate token create'."
         )
 
@@ -295,7 +296,7 @@ def _terms(scope: str, expires_at: datetime | None) -> dict[str, str | None]:
 
 def _check_expiry(expires_at: datetime | None, now: datetime) -> None:
     if expires_at is not None and expires_at <= now:
-        raise RequestRejected(f"The expiry time {expires_at:%Y-%m-%d %H:%M} UTC is in the past. Use a later time.")
+        raise RequestRejected("The expiry time is in the past. Use a later time.")
 
 
 def revoke_token(name: str, now: datetime, *, initiator: str = OPERATOR) -> None:

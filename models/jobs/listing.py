@@ -13,10 +13,12 @@ from peewee import SQL, Case, NodeList, fn
 from domain.ids import CallerId, loose_uuid
 from domain.job.id_prefix import id_range
 from domain.job.states import JobState
+from domain.money.budgets import BudgetKey
 from domain.name_search import fold
 from domain.reach import EVERYTHING, Reach
 from models.db.database import is_postgres, reading, without_plan_cache
 from models.db.rows import fields_of
+from models.jobs.budget_waits import is_waiting_for
 from models.jobs.visibility import within
 from models.tables import Document, Job
 
@@ -34,6 +36,7 @@ class JobFilter:
         since, until: inclusive bounds on the creation time.
         id_prefix: the first hex digits of the job id.
         latest: whether to leave out jobs that a retry or re-parse has replaced.
+        waits_for: the budget that the jobs wait for.
     """
 
     reach: Reach = EVERYTHING
@@ -47,6 +50,7 @@ class JobFilter:
     batch_id: UUID | None = None
     id_prefix: str | None = None
     latest: bool = False
+    waits_for: BudgetKey | None = None
 
 
 @dataclass(frozen=True)
@@ -114,10 +118,8 @@ def _conditions(filters: JobFilter) -> list[Any]:
     conditions: list[Any] = [Document.deleted_at.is_null()]
     if filters.states is not None:
         conditions.append(Job.state.in_(list(filters.states)))
-    if isinstance(filters.document_id, UUID):
-        conditions.append(Job.document.in_(_documents_named(filters.document_id)))
-    elif filters.document_id is not None:
-        conditions.append(_has_id(filters.document_id, Document.document_id, Document.external_id))
+    if filters.document_id is not None:
+        conditions.append(_is_of_document(filters.document_id))
     if filters.user_id is not None:
         conditions.append(_has_id(filters.user_id, Document.user_id, Document.external_user_id))
     if filters.text is not None:
@@ -126,11 +128,19 @@ def _conditions(filters: JobFilter) -> list[Any]:
         conditions.append(Job.job_id.in_(list(filters.job_ids)))
     if filters.batch_id is not None:
         conditions.append(Job.batch_id == filters.batch_id)
+    if filters.waits_for is not None:
+        conditions.append(is_waiting_for(filters.waits_for))
     if filters.since is not None:
         conditions.append(Job.created_at >= filters.since)
     if filters.until is not None:
         conditions.append(Job.created_at <= filters.until)
     return [*conditions, _is_latest()] if filters.latest else conditions
+
+
+def _is_of_document(given: CallerId) -> Any:
+    if isinstance(given, UUID):
+        return Job.document.in_(_documents_named(given))
+    return _has_id(given, Document.document_id, Document.external_id)
 
 
 def _has_id(given: CallerId, internal: Any, external: Any) -> Any:

@@ -47,6 +47,12 @@ def count_unresolved(since: datetime, reach: Reach, limit: int) -> int:
 
 def _count(conditions: list[Any], reach: Reach, limit: int) -> int:
     query: Any = Job.select(SQL("1")).where(*conditions, Job.erased_at.is_null())
+    with reading(), without_plan_cache():
+        return int(few_within(query, reach).limit(limit).count())
+
+
+def few_within(query: Any, reach: Reach) -> Any:
+    """Limit a query to a reach, where its other conditions leave few jobs."""
     # Written as expressions, so that neither the tenant's nor the user's much longer index is walked.
     if reach.tenant is not None:
         query = query.where(Job.tenant.concat("") == reach.tenant)
@@ -55,5 +61,4 @@ def _count(conditions: list[Any], reach: Reach, limit: int) -> int:
             Document.document_id == Job.document, Document.user_id == reach.user_id
         )
         query = query.where(fn.coalesce(own, 0) > 0)
-    with reading(), without_plan_cache():
-        return int(query.limit(limit).count())
+    return query

@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 
 import structlog
 
-from domain.clock import format_utc
+from domain.clock import format_local, format_utc
 from domain.errors import NotFound, RequestRejected
 from domain.money.amounts import ZERO, Millicredits, to_credits
 from domain.money.budgets import (
@@ -22,6 +22,7 @@ from domain.money.budgets import (
     Period,
     Window,
     applicable_budgets,
+    count_windows,
     parse_budget_key,
     window_at,
 )
@@ -81,6 +82,12 @@ class Balance:
     @property
     def used(self) -> Millicredits:
         return Millicredits(self.reserved + self.spent)
+
+    def count_extra_windows(self, now: datetime, zone: ZoneInfo) -> int:
+        """Return how many days or months, from the current one on, each get the whole increase."""
+        if not self.extra or self.extra_until is None:
+            return 0
+        return count_windows(self.key.period, now, self.extra_until, zone)
 
 
 def configure_daily_budget(
@@ -262,7 +269,7 @@ def grant_extra(
     """
     if until <= now:
         raise RequestRejected(
-            f"The increase would end at {until:%Y-%m-%d %H:%M} UTC, which has passed. Use a later time."
+            f"The increase would end at {format_local(until, zone)}, which has passed. Use a later time."
         )
     window = window_at(key.period, now, zone)
     with transaction():
@@ -348,6 +355,17 @@ def is_known_subject(key: BudgetKey) -> bool:
             queries = (Token.select().where(Token.name == subject),)
     with reading():
         return any(query.exists() for query in queries)
+
+
+def find_ended_tokens(keys: Sequence[BudgetKey], now: datetime) -> set[BudgetKey]:
+    """Return those budgets whose token is revoked or expired."""
+    of_tokens = [key for key in keys if key.scope is BudgetScope.TOKEN]
+    if not of_tokens:
+        return set()
+    query = Token.select(Token.name).where(Token.revoked_at.is_null(False) | (Token.expires_at <= now))
+    with reading():
+        names = {token.name for token in query}
+    return {key for key in of_tokens if key.subject in names}
 
 
 def _update_budget(key: BudgetKey, window: Window, now: datetime, initiator: str, **changes: Any) -> None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
-from domain.money.budgets import BudgetKey, BudgetScope
+from domain.money.budgets import BudgetKey, BudgetScope, Period, count_windows
 from domain.money.forecast import WEEK_DAYS, Forecast, forecast
 from domain.reach import Reach
 from models.db.database import reading
@@ -25,6 +26,7 @@ def forecast_budgets(balances: Sequence[Balance], now: datetime, zone: ZoneInfo)
     for balance in balances:
         subjects[balance.key.scope, balance.key.tenant].add(balance.key.internal_subject)
     spent = {(scope, tenant): spent_by_day(days, scope, names, tenant) for (scope, tenant), names in subjects.items()}
+    by_key = {balance.key: balance for balance in balances}
     by_budget = {}
     for balance in balances:
         *past, today = spent[balance.key.scope, balance.key.tenant][balance.key.internal_subject]
@@ -36,8 +38,20 @@ def forecast_budgets(balances: Sequence[Balance], now: datetime, zone: ZoneInfo)
             window=balance.window,
             now=now,
             limit=balance.limit,
+            ceiling=_ceiling(balance, by_key.get(replace(balance.key, period=Period.DAY)), now, zone),
         )
     return by_budget
+
+
+def _ceiling(balance: Balance, daily: Balance | None, now: datetime, zone: ZoneInfo) -> int | None:
+    """Return the highest total that the same owner's daily limit allows in a budget's window."""
+    if daily is None or daily is balance or daily.amount is None or daily.remaining is None:
+        return None
+    ends_at = balance.window.ends_at
+    later = daily.amount * (count_windows(Period.DAY, now, ends_at, zone) - 1)
+    if daily.extra_until is not None:
+        later += daily.extra * (count_windows(Period.DAY, now, min(ends_at, daily.extra_until), zone) - 1)
+    return balance.used + daily.remaining + later
 
 
 def count_waiting(reach: Reach) -> int:

@@ -46,14 +46,27 @@ class ServiceEvents:
     exchange: bool
 
     def publish(
-        self, event_type: EventType, subject: str, data: Mapping[str, Any], now: datetime, *, url: str | None = None
+        self,
+        event_type: EventType,
+        subject: str,
+        data: Mapping[str, Any],
+        now: datetime,
+        *,
+        url: str | None = None,
+        text: str | None = None,
     ) -> None:
-        """Add an event to the outbox, for the scheduler to send. `url` is an operator's address that gets it too."""
+        """Add an event to the outbox, for the scheduler to send. `url` is an operator's address that gets it too.
+
+        `text` is a sentence for people, at the top level of the event, where chat webhooks look for it.
+        """
         targets = deliveries.targets_of(url, exchange=self.exchange)
         if not targets:
             return
         data = {**data, "simulated": is_trial()}
-        body = encode_event(cloud_event(event_type, subject, data, instance=self.instance, now=now))
+        event = cloud_event(event_type, subject, data, instance=self.instance, now=now)
+        if text is not None:
+            event["text"] = f"{text} This is a trial with the simulator." if is_trial() else text
+        body = encode_event(event)
         owner = deliveries.EventSubject(None if url is None else OPERATOR_TENANT)
         deliveries.add_deliveries(owner, event_type, dict.fromkeys(targets, body), now)
 

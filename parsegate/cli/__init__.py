@@ -41,7 +41,7 @@ COMMAND_GROUPS: Final = {
         "quote": LazyCommand("commands.money", "quote", "Show what files cost, and what routing saves."),
         "up": LazyCommand("commands.run", "up", "Run the gateway, workers and scheduler in one process."),
         "jobs": LazyCommand("commands.jobs", "jobs", "List, show, wait for, cancel, retry and delete jobs."),
-        "budget": LazyCommand("commands.money", "budget", "Show or set budgets."),
+        "budget": LazyCommand("commands.budget", "budget", "Show, set or remove budgets."),
         "usage": LazyCommand("commands.money", "usage", "Report costs by day, month, tenant, user, tag or tier."),
     },
     "Try it out": {

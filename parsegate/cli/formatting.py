@@ -23,6 +23,16 @@ def format_dollar_column(amounts: Iterable[float]) -> list[str]:
     return format_usd_column([Decimal(str(amount)) for amount in amounts])
 
 
+def format_number(amount: float) -> str:
+    """Format credits from an API response, without their unit."""
+    return f"{amount:,.3f}".rstrip("0").rstrip(".")
+
+
+def format_credit_amount(amount: float) -> str:
+    """Format credits from an API response, with their unit."""
+    return "1 credit" if amount == 1 else f"{format_number(amount)} credits"
+
+
 def short_name(name: str) -> str:
     """Shorten a user's name for a table."""
     return name if len(name) <= MAX_NAME_CHARS else f"{name[: MAX_NAME_CHARS - 3]}..."

@@ -1,10 +1,9 @@
-"""Terminal tables for quotes, budgets and usage."""
+"""Terminal tables for quotes and usage."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from decimal import Decimal
-from typing import Any, Final
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
 
 from rich import box
 from rich.cells import cell_len
@@ -14,9 +13,15 @@ from rich.table import Table
 from domain.ids import NO_USER
 from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.provenance_labels import provenance_label
-from domain.money.amounts import format_usd_estimate
-from domain.money.budgets import GLOBAL_DAY
-from parsegate.cli.formatting import format_dollar_column, format_dollars, pluralize, short_name
+from parsegate.cli.budget_time import format_budget_time
+from parsegate.cli.formatting import (
+    format_credit_amount,
+    format_dollar_column,
+    format_dollars,
+    format_number,
+    pluralize,
+    short_name,
+)
 from parsegate.cli.quote_notes import credit_notes, files_over_budget
 from parsegate.cli.tables import printable
 
@@ -39,7 +44,7 @@ def quote_table(quote: Mapping[str, Any]) -> Table:
             _format_pages(file),
             *_paid_cell(quote, file),
             file["tier"],
-            _format_number(file["credits"]),
+            format_number(file["credits"]),
             dollars,
             _format_start(quote, file),
         )
@@ -50,7 +55,7 @@ def quote_table(quote: Mapping[str, Any]) -> Table:
             f"{quote['pages']:,}",
             *_paid_cell(quote, quote),
             "",
-            _format_number(quote["credits"]),
+            format_number(quote["credits"]),
             total_dollars,
             _format_start(quote, quote),
         )
@@ -72,7 +77,7 @@ def _free_page_notes(quote: Mapping[str, Any]) -> Iterator[str]:
         if not credits:
             return "nothing over going straight to LlamaParse"
         dollars = format_dollars(round(quote["saved_usd"] * credits / quote["saved_credits"], 9))
-        return f"{_format_credits(round(credits, 3))} ({dollars})"
+        return f"{format_credit_amount(round(credits, 3))} ({dollars})"
 
     of_all = f"of {pluralize(quote['pages'], 'page')}"
     if local:
@@ -136,59 +141,6 @@ def _over_budget_notes(quote: Mapping[str, Any]) -> Iterator[str]:
                 yield "Documents that can never fit the budget are rejected. Raise the budget or choose a cheaper tier."
 
 
-def budget_tables(budgets: Sequence[Mapping[str, Any]]) -> Iterator[Table]:
-    """Yield progressively narrower budget tables. Amounts are never truncated."""
-    for dropped in (set(), {"forecast"}, {"forecast", "resets"}):
-        headings = [heading for heading in _BUDGET_COLUMNS if heading not in dropped]
-        table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
-        for heading in headings:
-            is_name = heading == "budget"
-            right_aligned = heading in {"limit", "spent", "reserved", "remaining"}
-            table.add_column(
-                heading, justify="right" if right_aligned else "left", overflow="fold", no_wrap=not is_name
-            )
-        for budget in budgets:
-            table.add_row(*(_budget_cell(budget, heading) for heading in headings))
-        yield table
-
-
-def _budget_cell(budget: Mapping[str, Any], heading: str) -> str:
-    """Format a cell. ``each-user`` has a limit, but its users' own rows have the spending."""
-    if budget["budget"].startswith("each-user/") and heading in {"spent", "reserved", "remaining", "forecast"}:
-        return "-"
-    return _BUDGET_COLUMNS[heading](budget)
-
-
-def budget_notes(response: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the notes to print under a budget table."""
-    # The note says why the global daily budget is not listed: it is not set, or the token is private.
-    if all(budget["budget"] != str(GLOBAL_DAY) for budget in response["budgets"]):
-        yield str(response["note"])
-    for budget in response["budgets"]:
-        if budget.get("users") and budget["users"]["active"]:
-            yield _describe_users(budget, response["budgets"])
-        if budget.get("inherited"):
-            continue
-        if budget["note"]:
-            yield f"{printable(budget['budget'])}: {budget['note']}"
-        if budget["extra_until"]:
-            extra, until = _format_amount(budget, "extra"), _format_time(budget["extra_until"])
-            yield f"{printable(budget['budget'])}: Increased by {extra} until {until}."
-        exhausted_at = budget["forecast"]["reaches_limit_at"]
-        if exhausted_at and not budget["note"]:
-            name, when = printable(budget["budget"]), _format_time(exhausted_at)
-            yield f"{name}: At the current rate, the budget runs out around {when}."
-
-
-def _describe_users(default: Mapping[str, Any], budgets: Sequence[Mapping[str, Any]]) -> str:
-    """Say how many users have spent under ``each-user``, and how to see those who are not listed."""
-    users, window = default["users"], default["window"]
-    active = pluralize(users["active"], "user")
-    note = f"{default['budget']}: Used by {active} so far, and used up by {users['exhausted']:,}."
-    listed = sum(budget["inherited"] and budget["window"] == window for budget in budgets)
-    return f"{note} To list them all, use 'parsegate budget show --all-users'." if listed < users["active"] else note
-
-
 def usage_table(report: Mapping[str, Any]) -> str:
     """Lay out a row for each group of a usage report, and the total. Rich would take seconds for a long report."""
     groupings = report["by"].split(",")
@@ -233,7 +185,7 @@ def _user_label(row: Mapping[str, Any], user_id: str) -> str:
 
 
 def _usage_cells(row: Mapping[str, Any], dollars: str) -> tuple[str, ...]:
-    amounts = _format_number(row["credits"]), dollars, _format_number(row.get("saved_credits", 0))
+    amounts = format_number(row["credits"]), dollars, format_number(row.get("saved_credits", 0))
     return f"{row['documents']:,}", f"{row['pages']:,}", *amounts
 
 
@@ -249,62 +201,8 @@ def _cell(text: object) -> str:
     return escape(printable(text))
 
 
-def _format_number(amount: float) -> str:
-    return f"{amount:,.3f}".rstrip("0").rstrip(".")
-
-
-def _format_limit(budget: Mapping[str, Any]) -> str:
-    if budget["limit_usd"] == "unlimited":
-        return "unlimited"
-    extra = f" + {_format_amount(budget, 'extra')}" if budget["extra_usd"] else ""
-    origin = " (default)" if budget.get("inherited") else ""
-    return _format_amount(budget, "limit") + extra + origin
-
-
-def _format_amount(budget: Mapping[str, Any], name: str) -> str:
-    """Format one of a budget's amounts in the unit of its limit."""
-    return (
-        _format_credits(budget[f"{name}_credits"])
-        if budget.get("unit") == "credits"
-        else format_dollars(budget[f"{name}_usd"])
-    )
-
-
-def _format_expected(budget: Mapping[str, Any], usd: float) -> str:
-    """Format a forecast, which the API gives only in dollars, in the unit of the budget's limit."""
-    if budget.get("unit") == "credits" and budget["limit_usd"]:
-        return _format_credits(round(usd * budget["limit_credits"] / budget["limit_usd"], 1))
-    return format_usd_estimate(Decimal(str(usd)))
-
-
-def _format_credits(amount: float) -> str:
-    return "1 credit" if amount == 1 else f"{_format_number(amount)} credits"
-
-
 def _format_start(quote: Mapping[str, Any], entry: Mapping[str, Any]) -> str:
     """Format when one file, or the whole quote, could start. Local parsing needs no budget."""
     if entry["fits"] or quote["mode"] == "mock":
         return "now"
-    return "never" if entry["starts_at"] == "never" else _format_time(entry["starts_at"])
-
-
-def _format_forecast(budget: Mapping[str, Any]) -> str:
-    expected, low, high = (
-        _format_expected(budget, budget["forecast"][f"{name}_usd"]) for name in ("expected", "low", "high")
-    )
-    return f"{expected} ({low} to {high})"
-
-
-def _format_time(text: str) -> str:
-    return f"{text[:10]} {text[11:16]} UTC"
-
-
-_BUDGET_COLUMNS: Final[Mapping[str, Callable[[Mapping[str, Any]], str]]] = {
-    "budget": lambda budget: _cell(budget["budget"]),
-    "limit": _format_limit,
-    "spent": lambda budget: _format_amount(budget, "spent"),
-    "reserved": lambda budget: _format_amount(budget, "reserved"),
-    "remaining": lambda budget: "-" if budget["free_usd"] is None else _format_amount(budget, "free"),
-    "resets": lambda budget: _format_time(budget["window"]["ends_at"]),
-    "forecast": _format_forecast,
-}
+    return "never" if entry["starts_at"] == "never" else format_budget_time(entry["starts_at"])

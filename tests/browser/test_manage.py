@@ -69,10 +69,14 @@ def test_budget_is_created_increased_and_removed(visit: Visit) -> None:
     user.write(page.get_by_label("Until"), "2h")
     user.press(page.get_by_role("button", name="Grant increase"))
     expect(card).to_contain_text("Extra until 16:20")
-    for button, remaining in (("Remove increase", "$5.00"), ("Remove limit", "Unlimited")):
-        user.press(card.get_by_role("link", name="Edit"))
-        user.press(page.get_by_role("button", name=button))
-        expect(card.locator(".big")).to_have_text(remaining)
+    user.press(card.get_by_role("link", name="Edit"))
+    user.press(page.get_by_role("button", name="Remove increase"))
+    expect(card.locator(".big")).to_have_text("$5.00")
+    user.press(card.get_by_role("link", name="Edit"))
+    user.press(page.get_by_text("Remove this budget"))
+    user.press(page.get_by_role("button", name="Remove budget"))
+    expect(page.locator(".notice")).to_contain_text("Budget removed")
+    expect(card).to_have_count(0)
 
 
 @BOTH_WAYS

@@ -1,20 +1,21 @@
-"""Forms that create and edit budgets, through the same code as ``PUT /v1/budget``."""
+"""Forms that create, edit and remove budgets, through the same code as ``/v1/budget``."""
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
+from urllib.parse import urlencode
 
 import falcon.asgi
 
 from domain.clock import format_utc
-from domain.errors import RequestRejected
+from domain.errors import NotFound, RequestRejected
 from domain.ids import NO_USER, CallerId
-from domain.money.amounts import Amount, to_credits
+from domain.money.amounts import Amount
 from domain.money.budgets import (
-    DEFAULT_LIMIT,
     GLOBAL_DAY,
     BudgetKey,
     BudgetScope,
@@ -26,16 +27,16 @@ from domain.wire.strict_json import check_text
 from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse_name, parse_user
 from gateway.dashboard.form_errors import FieldChecks, only_field
 from gateway.dashboard.frame import Page, PageLoader, redirect, single_param, text_params
-from gateway.dashboard.money import BUDGETS_PATH, Formatter, Viewer, budget_view
+from gateway.dashboard.money import BUDGETS_PATH, Formatter, Viewer, budget_views
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.threads import run_in
 from gateway.resource import requires
-from gateway.v1.money.budget import BudgetResource
+from gateway.v1.money.budget import BudgetResource, find_default
 from models.admin.tokens import TokenScope
-from models.money.budgets import Balance, find_balances, get_balance, is_known_subject
-from models.money.forecasts import forecast_budgets
+from models.money.budgets import find_balances, get_balance, is_known_subject
+from models.money.new_budgets import check_new_limit, format_limit
 
 FIELDS: Final = ("scope", "subject", "tenant", "period", "limit", "extra", "until")
 
@@ -56,16 +57,20 @@ class _BudgetForm(Page, ABC):
     @requires(TokenScope.ADMIN)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Apply the change, or show the form again with the error and the values entered."""
-        fields, pool = await read_form(req, current_session(req)), self._pool
+        fields = await read_form(req, current_session(req))
         try:
-            body = await run_in(pool, lambda: self._request_body(req, fields, self._clock()))
-            key = await self._budgets.apply(body, bearer_of(req))
+            outcome = await self._apply(req, fields)
         except RequestRejected as error:
             load = self._loader(req, fields)
             await self._render_page(req, resp, self.template, load, form_error=error)
             return
-        done = "budget" if await run_in(pool, is_known_subject, key) else "budget_unused"
-        redirect(resp, f"{BUDGETS_PATH}?done={done}")
+        redirect(resp, f"{BUDGETS_PATH}?{urlencode(outcome)}")
+
+    async def _apply(self, req: falcon.asgi.Request, fields: Mapping[str, str]) -> Mapping[str, str | int]:
+        """Make the change. Return the query with which the list of budgets confirms it."""
+        body = await run_in(self._pool, lambda: self._request_body(req, fields, self._clock()))
+        key = await self._budgets.apply(body, bearer_of(req))
+        return {"done": "budget" if await run_in(self._pool, is_known_subject, key) else "budget_unused"}
 
     @abstractmethod
     def _loader(self, req: falcon.asgi.Request, fields: Mapping[str, str]) -> PageLoader:
@@ -90,11 +95,7 @@ class NewBudgetPage(_BudgetForm):
         with checks.field("limit"):
             limit = parse_money("Limit", fields.get("limit", ""))
         checks.finish()
-        wanted = None if limit is None else limit.millicredits(self._settings.prices_at(now).usd_per_credit)
-        found = find_balances([key], now, self._settings.budget_timezone)
-        # The same limit is accepted, so that a form sent twice is no error.
-        if any(one.amount not in {None, wanted} and not one.is_inherited and not one.is_placeholder for one in found):
-            raise RequestRejected(f"{key.description} already has a limit. Edit it in the list of budgets.")
+        check_new_limit(key, limit, self._settings, now, advice="Edit it in the list of budgets.")
         return _amount_body(key, "limit", limit)
 
 
@@ -106,18 +107,28 @@ class EditBudgetPage(_BudgetForm):
     def _loader(self, req: falcon.asgi.Request, fields: Mapping[str, str]) -> PageLoader:
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             balance = get_balance(_key_of(req), formatter.now, self._settings.budget_timezone)
-            has_default = self._has_default(balance.key, formatter.now)
-            forecast = forecast_budgets([balance], formatter.now, self._settings.budget_timezone)[balance.key]
+            # A month's forecast needs the daily limit.
+            daily = find_balances([replace(balance.key, period=Period.DAY)], formatter.now, formatter.zone)
             return {
-                "budget": budget_view(balance, forecast, self._settings.thresholds, formatter),
-                "fields": {"limit": _limit_text(balance), **fields},
+                "budget": budget_views([balance, *daily], viewer, formatter)[0],
+                "fields": {"limit": format_limit(balance), **fields},
                 "changed": f"{formatter.time(balance.changed_at)} by {balance.changed_by}",
-                "has_default": has_default,
-                "may_remove": _may_remove(balance, has_default=has_default),
+                "period": balance.key.period,
+                "default": find_default(balance.key, formatter.now, formatter.zone),
+                "may_remove": not balance.is_inherited and balance.key != GLOBAL_DAY,
                 "zone": formatter.zone.key,
             }
 
         return load
+
+    async def _apply(self, req: falcon.asgi.Request, fields: Mapping[str, str]) -> Mapping[str, str | int]:
+        if fields.get("do") != "remove":
+            return await super()._apply(req, fields)
+        try:
+            removal = await self._budgets.remove(_key_of(req), bearer_of(req))
+        except NotFound:  # The form was sent twice.
+            return {"done": "budget_removed"}
+        return {"done": "budget_removed", "released": removal.released_jobs}
 
     def _request_body(self, req: falcon.asgi.Request, fields: Mapping[str, str], now: datetime) -> dict[str, str]:
         key = _key_of(req)
@@ -126,10 +137,6 @@ class EditBudgetPage(_BudgetForm):
                 with only_field("limit"):
                     limit = parse_money("Limit", fields.get("limit", ""))
                 return _amount_body(key, "limit", limit)
-            case "remove_limit" if self._has_default(key, now):
-                return {"budget": str(key), "limit_usd": DEFAULT_LIMIT}
-            case "remove_limit":
-                return _amount_body(key, "limit", None)
             case "increase":
                 checks = FieldChecks()
                 with checks.field("extra"):
@@ -142,26 +149,12 @@ class EditBudgetPage(_BudgetForm):
                 return {"budget": str(key), "extra_usd": "0"}
         raise RequestRejected("Unknown action. Reload the page and try again.")
 
-    def _has_default(self, key: BudgetKey, now: datetime) -> bool:
-        """True for a budget whose default has a limit."""
-        if key.default is None:
-            return False
-        defaults = find_balances([key.default], now, self._settings.budget_timezone)
-        return any(default.amount is not None for default in defaults)
-
-
-def _may_remove(balance: Balance, *, has_default: bool) -> bool:
-    """Whether there is a limit to remove. A user's own ``unlimited`` is one, because it overrides ``each-user``."""
-    if has_default:
-        return not balance.is_inherited
-    return balance.amount is not None and balance.key != GLOBAL_DAY
-
 
 def _amount_body(key: BudgetKey, field: str, amount: Amount | None) -> dict[str, str]:
     """Return the body of ``PUT /v1/budget`` that sets a budget's ``limit`` or ``extra``."""
     if amount is None:
         return {"budget": str(key), f"{field}_usd": "unlimited"}
-    return {"budget": str(key), f"{field}_{amount.unit}": str(amount.value)}
+    return {"budget": str(key), f"{field}_{amount.unit}": f"{amount.value.normalize():f} {amount.unit}"}
 
 
 def _key_of(req: falcon.asgi.Request) -> BudgetKey:
@@ -193,10 +186,3 @@ def _parse_key(fields: Mapping[str, str], checks: FieldChecks) -> BudgetKey:
     if scope is BudgetScope.USER:
         return user_budget(tenant or None, user_id, period)
     return BudgetKey(scope, period, subject if scope.has_subject else "")
-
-
-def _limit_text(balance: Balance) -> str:
-    """Format a limit exactly, in the unit in which it was set."""
-    if balance.amount is None:
-        return "unlimited"
-    return f"{to_credits(balance.amount).normalize():f} credits" if balance.usd is None else f"${balance.usd:f}"

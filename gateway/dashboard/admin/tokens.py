@@ -12,10 +12,9 @@ import falcon.asgi
 
 from domain.errors import RequestRejected
 from domain.ids import DEFAULT_TENANT, CallerId, internal_id
-from domain.money.amounts import Unit
 from domain.money.budgets import BudgetKey, BudgetScope, Period
 from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse_name, parse_user
-from gateway.dashboard.form_errors import FieldChecks
+from gateway.dashboard.form_errors import FieldChecks, only_field
 from gateway.dashboard.frame import Page, PageLoader, redirect
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import HOME, current_session, read_form
@@ -41,7 +40,8 @@ from models.admin.tokens import (
     update_token,
 )
 from models.db.database import transaction
-from models.money.budgets import find_balances, set_budget
+from models.money.budgets import find_balances
+from models.money.new_budgets import set_new_token_budget
 from models.service_tables import Token
 
 TOKENS_PATH: Final = "/dashboard/tokens"
@@ -124,7 +124,7 @@ class NewTokenPage(Page):
     def _create(self, fields: Mapping[str, str], bearer: Bearer) -> tuple[Token, str]:
         now, settings = self._clock(), self._settings
         _check_still_admin(bearer, now)
-        zone, given = settings.budget_timezone, {name: text for name, text in fields.items() if text.strip()}
+        given = {name: text for name, text in fields.items() if text.strip()}
         checks = FieldChecks()
         with checks.field("name"):
             name = parse_name("The name", given.get("name", ""))
@@ -143,16 +143,15 @@ class NewTokenPage(Page):
                 is_private = _is_private(given.get("visibility"), scope, user)
         with checks.field("expires"):
             expires_at = _parse_expiry(fields.get("expires", ""), Formatter.at(now, settings))
-            check_granted_expiry(bearer, expires_at)
+            check_granted_expiry(bearer, expires_at, self._settings.budget_timezone)
         with checks.field("budget"):
             budget = parse_money("Daily budget", given.get("budget", "unlimited"))
         checks.finish()
         with transaction():
             # This must come first: creating a budget requires that no other lock is held yet.
             if budget is not None:
-                amount = budget.millicredits(settings.prices_at(now).usd_per_credit)
-                usd = budget.value if budget.unit is Unit.USD else None
-                set_budget(_budget_key(name, Period.DAY), amount, initiator=bearer.name, now=now, zone=zone, usd=usd)
+                with only_field("budget"):
+                    set_new_token_budget(name, budget, settings, now, initiator=bearer.name)
             secret = create_token(
                 name,
                 scope,
@@ -202,7 +201,7 @@ class TokenPage(Page):
             if text is not None and text != _expiry_text(token, formatter):
                 expires_at = _parse_expiry(text, formatter)
             if _outlives(expires_at, token.expires_at):
-                check_granted_expiry(bearer, expires_at)
+                check_granted_expiry(bearer, expires_at, self._settings.budget_timezone)
                 check_granted_user(bearer, token.user_id)
         checks.finish()
         update_token(token_id, scope, expires_at, now=formatter.now, initiator=bearer.name)

@@ -138,9 +138,10 @@ def _budget_items(today: MoneyOverview, mode: Mode) -> Iterator[Item]:
     for users in today.users.values():
         if users.exhausted:
             adjective = "daily" if users.period is Period.DAY else "monthly"
-            title = f"{counted(users.exhausted, 'user')} used up their {adjective} budget"
-            name = f"users-{users.period}"
-            yield Item(name, title, "They have the default limit.", "View users", f"{url(BUDGETS_PATH)}#{name}")
+            title = f"{counted(users.exhausted, users.member)} used up their {adjective} budget"
+            name = f"{users.member}s-{users.period}"
+            link = f"{url(BUDGETS_PATH)}#{name}"
+            yield Item(name, title, "They have the default limit.", f"View {users.member}s", link)
 
 
 def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:

@@ -8,6 +8,7 @@ from typing import Final
 
 from domain.errors import RequestRejected
 from domain.job.states import JobState
+from domain.money.budgets import parse_budget_key
 from domain.spelling import canonical_name
 from domain.time_ranges import BOUND_HINT, parse_bound
 from gateway.dashboard.form_errors import REVERSED_PERIOD, FieldChecks, InvalidFields
@@ -15,7 +16,7 @@ from gateway.dashboard.money import Formatter, Viewer
 from models.jobs.listing import JobFilter
 from models.jobs.unresolved import UNSUCCESSFUL
 
-PARAMETERS: Final = ("q", "state", "tenant", "since", "until")
+PARAMETERS: Final = ("q", "budget", "state", "tenant", "since", "until")
 FAILED_OR_REJECTED: Final = "unsuccessful"
 """In place of a state: the jobs of the Failed tab."""
 UNRESOLVED: Final = "unresolved"
@@ -31,6 +32,8 @@ def job_filter(search: Mapping[str, str], viewer: Viewer, formatter: Formatter) 
         since = _bound(search, "since", formatter)
     with checks.field("until"):
         until = _bound(search, "until", formatter)
+    with checks.field("budget"):
+        budget = parse_budget_key(search["budget"]) if search["budget"] else None
     checks.finish()
     if since is not None and until is not None and until <= since:
         raise InvalidFields({"until": REVERSED_PERIOD})
@@ -39,6 +42,7 @@ def job_filter(search: Mapping[str, str], viewer: Viewer, formatter: Formatter) 
         states=states,
         latest=search["state"] == UNRESOLVED,
         text=search["q"] or None,
+        waits_for=budget,
         since=since,
         until=None if until is None else until - timedelta(microseconds=1),
     )

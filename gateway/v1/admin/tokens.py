@@ -7,20 +7,20 @@ from datetime import datetime
 from decimal import Decimal
 from typing import Annotated, Final, Literal, Self
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import falcon.asgi
 from pydantic import AfterValidator, BaseModel, Field
 
-from domain.clock import parse_deadline
 from domain.errors import NotFound, RequestRejected
 from domain.ids import CallerId, internal_id
-from domain.money.amounts import MAX_USD, from_usd
-from domain.money.budgets import BudgetKey, BudgetScope, Period
+from domain.money.amounts import MAX_USD, Amount, Unit
+from domain.time_ranges import DEADLINE_RULE, parse_deadline
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json, validate_object
 from gateway.http.middleware import recheck_token
 from gateway.http.responses import GivenId, Id, ResponseModel, Time
-from gateway.http.text_formats import DurationText, TimeText
+from gateway.http.text_formats import DeadlineText
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
@@ -35,7 +35,7 @@ from models.admin.tokens import (
     revoke_token,
 )
 from models.db.database import transaction
-from models.money.budgets import set_budget
+from models.money.new_budgets import set_new_token_budget
 from models.service_tables import Token
 
 MAX_BODY_BYTES: Final = 16 * 1024
@@ -62,7 +62,7 @@ class NewToken(BaseModel, extra="forbid"):
     tenant: Name | None = Field(None, description="Its tenant. The default is that of the calling token.")
     user_id: CallerId | None = Field(None, description="Limits it to this user's documents, spending and budget.")
     private: bool = Field(False, strict=True, description="With `user_id`: it shares no pages with other users.")
-    expires_at: TimeText | DurationText | None = Field(None, description="A time, or a lifetime such as `90d`.")
+    expires_at: DeadlineText | None = Field(None, description="A time, or a lifetime such as `90d`.")
     budget_usd: float | None = Field(None, ge=0, le=float(MAX_USD), strict=True, description="Its daily budget.")
 
 
@@ -133,7 +133,7 @@ class Tokens(Resource):
         Raises:
             Problem: 400, 415.
             RequestConflict: 409, the name is taken.
-            RequestRejected: 422, a field is invalid, or goes beyond the calling token's rights.
+            RequestRejected: 422, a field is invalid, goes beyond the calling token's rights, or would replace a budget.
         """
         terms = validate_object(NewToken, await read_json(req, MAX_BODY_BYTES, USAGE))
         resp.media = await run_in(self._pool, self._create, terms, bearer_of(req))
@@ -146,13 +146,14 @@ class Tokens(Resource):
     def _create(self, terms: NewToken, bearer: Bearer) -> CreatedTokenResponse:
         now = self._clock()
         tenant = terms.tenant or bearer.tenant
-        expires_at = _parse_expiry(terms.expires_at, now)
+        expires_at = _parse_expiry(terms.expires_at, now, self._settings.budget_timezone)
         user_id = None if terms.user_id is None else internal_id(tenant, terms.user_id)
-        check_grant(bearer, expires_at, user_id)
+        check_grant(bearer, expires_at, user_id, self._settings.budget_timezone)
         with transaction():
             # This must come first: creating a budget requires that no other lock is held yet.
             if terms.budget_usd is not None:
-                self._set_daily_budget(terms.name, Decimal(str(terms.budget_usd)), bearer, now)
+                limit = Amount(Decimal(str(terms.budget_usd)), Unit.USD)
+                set_new_token_budget(terms.name, limit, self._settings, now, initiator=bearer.name)
             secret = create_token(
                 terms.name,
                 terms.scope,
@@ -165,11 +166,6 @@ class Tokens(Resource):
             )
             created = TokenResponse.from_token(get_token_by_name(terms.name), now)
         return CreatedTokenResponse(**dict(created), token=secret)
-
-    def _set_daily_budget(self, name: str, usd: Decimal, bearer: Bearer, now: datetime) -> None:
-        key = BudgetKey(BudgetScope.TOKEN, Period.DAY, name)
-        amount = from_usd(usd, self._settings.prices_at(now).usd_per_credit)
-        set_budget(key, amount, initiator=bearer.name, now=now, zone=self._settings.budget_timezone, usd=usd)
 
 
 class TokenItem(Resource):
@@ -204,12 +200,10 @@ def _status(token: Token, now: datetime) -> Status:
     return "active"
 
 
-def _parse_expiry(text: str | None, now: datetime) -> datetime | None:
+def _parse_expiry(text: str | None, now: datetime, zone: ZoneInfo) -> datetime | None:
     if text is None:
         return None
     try:
-        return parse_deadline(text, now)
+        return parse_deadline(text, now, zone)
     except ValueError:
-        raise RequestRejected(
-            "expires_at must be a lifetime, such as 90d or 12h, or a time with an offset, such as 2027-01-31T00:00:00Z."
-        ) from None
+        raise RequestRejected(f"expires_at must be {DEADLINE_RULE}.") from None

@@ -12,20 +12,21 @@ import falcon.asgi
 
 from domain.errors import NotFound
 from domain.money.amounts import ZERO
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, user_budget, window_at
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, parse_budget_key, user_budget, window_at
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import NotFinite, media_type, parse_json, read_body
-from gateway.http.parameters import BoolParameter
+from gateway.http.parameters import BoolParameter, TextParameter
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.money.budget_change import USAGE, BudgetChange, BudgetChangeBody, parse_budget_change
-from gateway.v1.money.budget_responses import BudgetResponse, BudgetsResponse
+from gateway.v1.money.budget_responses import BudgetResponse, BudgetsResponse, RemovalResponse
 from gateway.v1.money.user_budgets import user_budgets
 from models.admin.runtime_settings import clear_exhausted
 from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction
+from models.jobs.budget_waits import count_by_budget
 from models.jobs.queue import Blocked, next_waiting, wake_deferred
 from models.money.budgets import (
     Balance,
@@ -35,22 +36,25 @@ from models.money.budgets import (
     is_known_subject,
     list_balances,
     list_inherited_balances,
+    remove_budget,
     remove_own_limit,
     set_budget,
 )
 from models.money.dollar_limits import in_dollars
 from models.money.forecasts import forecast_budgets
 from models.money.price_history import budget_rate_history
+from models.money.released_jobs import count_fitting, demands_on
 
 MAX_BODY: Final = 64 * 1024
 MAX_LISTED_USERS: Final = 10
-"""How many of the users under ``each-user`` a list shows, so that it stays readable with hundreds."""
-ALL_USERS: Final = BoolParameter("all_users", "List every user who has spent under `each-user`. Needs an admin token.")
+"""How many of those under a default limit a list shows, so that it stays readable with hundreds."""
+ALL_USERS: Final = BoolParameter("all_users", "List all who have spent under `each-user` or `each-tenant`. For admins.")
+BUDGET: Final = TextParameter("budget", "The budget to remove, such as `tenant:acme/month`. Required.")
 _EXPIRE_IMMEDIATELY: Final = timedelta(seconds=1)
 
 
 class BudgetResource(Resource):
-    """``GET|PUT /v1/budget``. A change takes effect in every process as soon as it commits."""
+    """``GET|PUT|DELETE /v1/budget``. A change takes effect in every process as soon as it commits."""
 
     @requires(TokenScope.READ)
     @operation("getBudget", {200: json_response(BudgetsResponse)}, errors=(400,), parameters=[ALL_USERS.openapi])
@@ -58,8 +62,8 @@ class BudgetResource(Resource):
         """Get budgets.
 
         Returns the global daily budget and every budget visible to the token, each with its current window.
-        For a user's token, the top-level amounts are those of its user. Of the users under `each-user`, an admin
-        token gets the ten who have spent most.
+        For a user's token, the top-level amounts are those of its user. Of the users under `each-user`, and of the
+        tenants under `each-tenant`, an admin token gets the ten who have spent most.
         """
         all_users = ALL_USERS.parse(req)
         resp.media = await run_in(self._pool, lambda: self._list_budgets(bearer_of(req), all_users=all_users))
@@ -83,12 +87,66 @@ class BudgetResource(Resource):
         changed = await self.apply(await _read_json(req), bearer)
         resp.media = await run_in(self._pool, self._list_budgets, bearer, changed)
 
+    @requires(TokenScope.ADMIN)
+    @operation(
+        "removeBudget", {200: json_response(RemovalResponse)}, errors=(400, 404, 422), parameters=[BUDGET.openapi]
+    )
+    async def on_delete(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Remove a budget.
+
+        Its limit and increase go, and its amounts stay. A tenant or user then has the limit of `each-tenant` or
+        `each-user`, if that is set. Waiting jobs start if they now fit.
+
+        Raises:
+            Problem: 400.
+            NotFound: 404, the budget has no limit of its own.
+            RequestRejected: 422, the name is invalid, or is `global/day`.
+        """
+        name = BUDGET.parse(req)
+        if name is None:
+            raise Problem(400, "bad_parameter", "Name the budget to remove, as in ?budget=tenant:acme/month.")
+        resp.media = await self.remove(parse_budget_key(name), bearer_of(req))
+
+    async def remove(self, key: BudgetKey, bearer: Bearer) -> RemovalResponse:
+        """Remove a budget, and resume the jobs that it held up."""
+        removal = await run_in(self._pool, self._remove, key, bearer.name)
+        await self._resume_waiting()
+        return removal
+
     async def apply(self, body: object, bearer: Bearer) -> BudgetKey:
         """Apply the change that a request body describes, and resume the jobs that it makes room for."""
-        key, next_job_id = await run_in(self._pool, self._change, body, bearer.name)
-        if next_job_id is not None:
-            await self._dependencies.enqueue("check_budget", job_id=next_job_id)
+        key, may_have_room = await run_in(self._pool, self._change, body, bearer.name)
+        if may_have_room:
+            await self._resume_waiting()
         return key
+
+    async def _resume_waiting(self) -> None:
+        """Call it after the change has committed, because the lock order is job first, then budget window."""
+        job_id = await run_in(self._pool, self._wake_deferred)
+        if job_id is not None:
+            await self._dependencies.enqueue("check_budget", job_id=job_id)
+
+    def _wake_deferred(self) -> UUID | None:
+        """Make the deferred jobs due, and return the first of them."""
+        clear_exhausted()
+        first = next_waiting(Blocked()) if wake_deferred(self._clock()) else None
+        return None if first is None else first.job_id
+
+    def _remove(self, key: BudgetKey, initiator: str) -> RemovalResponse:
+        now, zone = self._clock(), self._settings.budget_timezone
+        demands = demands_on(key)
+        if not remove_budget(key, initiator=initiator, now=now, zone=zone):
+            if self._find_balance(key, now) is None:
+                raise NotFound(f"No limit is set for {key.description}.")
+            raise NotFound(f"{key.title} has no limit of its own. It follows {key.default}.")
+        released = count_fitting(demands, now, zone)
+        default = find_default(key, now, zone)
+        return RemovalResponse(
+            budget=str(key),
+            follows=None if default is None else str(default),
+            released_jobs=released,
+            waiting_jobs=len(demands) - released,
+        )
 
     def _list_budgets(
         self, bearer: Bearer, changed: BudgetKey | None = None, *, all_users: bool = False
@@ -102,31 +160,37 @@ class BudgetResource(Resource):
             visible.append(balance)
         visible = list({entry.key: entry for entry in visible}.values())
         expected = forecast_budgets(visible, now, zone)
+        waiting = count_by_budget(expected, bearer.reach)
         rates = budget_rate_history(self._settings)
         budgets = [
-            BudgetResponse.from_balance(entry, expected[entry.key], in_dollars(entry, rates, now), users.get(entry.key))
+            BudgetResponse.from_balance(
+                entry,
+                expected[entry.key],
+                in_dollars(entry, rates, now),
+                inherited=users.get(entry.key),
+                waiting_jobs=waiting[entry.key],
+                now=now,
+                zone=zone,
+            )
             for entry in visible
         ]
         if changed is not None and not is_known_subject(changed):
             _warn_unknown_subject(changed, budgets)
         if bearer.reach.user_id is not None:
             return user_budgets(budgets, bearer.reach, self._settings, now)
-        return BudgetsResponse.from_budgets(budgets, window_at(GLOBAL_DAY.period, now, self._settings.budget_timezone))
+        return BudgetsResponse.from_budgets(budgets, window_at(GLOBAL_DAY.period, now, zone), zone)
 
-    def _change(self, body: object, initiator: str) -> tuple[BudgetKey, UUID | None]:
-        """Apply a change. Return the budget's key and, if raising it resumed deferred jobs, the first of those jobs."""
+    def _change(self, body: object, initiator: str) -> tuple[BudgetKey, bool]:
+        """Apply a change. Return the budget's key, and whether deferred jobs may now fit."""
         now = self._clock()
-        change = parse_budget_change(body, self._settings.prices_at(now).usd_per_credit, now)
+        change = parse_budget_change(
+            body, self._settings.prices_at(now).usd_per_credit, now, self._settings.budget_timezone
+        )
         with transaction():
             before = self._find_balance(change.key, now)
             self._apply(change, initiator, now)
             after = self._find_balance(change.key, now)
-        if not _was_raised(change.key, before, after) and not self._may_override_default(change.key, now):
-            return change.key, None
-        # Outside the transaction above, because the lock order is job first, then budget window.
-        clear_exhausted()
-        first = next_waiting(Blocked()) if wake_deferred(now) else None
-        return change.key, None if first is None else first.job_id
+        return change.key, _was_raised(change.key, before, after) or self._may_override_default(change.key, now)
 
     def _find_balance(self, key: BudgetKey, now: datetime) -> Balance | None:
         try:
@@ -136,7 +200,7 @@ class BudgetResource(Resource):
 
     def _may_override_default(self, key: BudgetKey, now: datetime) -> bool:
         """True for a user's budget in every tenant, while ``each-user`` is set. It lifts the inherited limits."""
-        return key.spans_tenants and key.default is not None and self._find_balance(key.default, now) is not None
+        return key.spans_tenants and find_default(key, now, self._settings.budget_timezone) is not None
 
     def _apply(self, change: BudgetChange, initiator: str, now: datetime) -> None:
         if change.is_default:
@@ -175,6 +239,12 @@ def _warn_unknown_subject(key: BudgetKey, budgets: Sequence[BudgetResponse]) -> 
     for budget in budgets:
         if budget.budget == str(key):
             budget.note = " ".join(filter(None, [budget.note, hint]))
+
+
+def find_default(key: BudgetKey, now: datetime, zone: ZoneInfo) -> BudgetKey | None:
+    """Return the budget whose limit would replace this one's, if that has a limit."""
+    defaults = [] if key.default is None else find_balances([key.default], now, zone)
+    return next((default.key for default in defaults if default.amount is not None), None)
 
 
 def visible_balances(bearer: Bearer, now: datetime, zone: ZoneInfo) -> list[Balance]:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 from decimal import Decimal
 from typing import Annotated, Any, Final, Literal, NotRequired
+from zoneinfo import ZoneInfo
 
 from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
-from domain.clock import parse_deadline
 from domain.errors import RequestRejected
 from domain.money.amounts import (
     MAX_CREDITS,
@@ -24,7 +24,8 @@ from domain.money.amounts import (
 )
 from domain.money.budgets import DEFAULT_LIMIT, GLOBAL_DAY, BudgetKey, parse_budget_key
 from domain.spelling import canonical_name
-from gateway.http.text_formats import DurationText, TimeText
+from domain.time_ranges import DEADLINE_RULE, parse_deadline
+from gateway.http.text_formats import DeadlineText, TimeText
 
 LIMIT_FIELDS: Final = ("daily_limit_usd", "limit_usd", "limit_credits")
 EXTRA_FIELDS: Final = ("extra_usd", "extra_credits")
@@ -93,14 +94,14 @@ class ExtraUsd(_BudgetSelector):
     """Increase a limit by an amount in dollars until the given time."""
 
     extra_usd: PositiveUsd
-    until: TimeText | DurationText
+    until: DeadlineText
 
 
 class ExtraCredits(_BudgetSelector):
     """Increase a limit by an amount in credits until the given time."""
 
     extra_credits: PositiveCredits
-    until: TimeText | DurationText
+    until: DeadlineText
 
 
 class NoExtraUsd(_BudgetSelector):
@@ -142,8 +143,8 @@ class BudgetChange:
     is_default: bool = False
 
 
-def parse_budget_change(body: object, usd_per_credit: Decimal, now: datetime | None = None) -> BudgetChange:
-    """Parse a request body. A duration in `until` counts from `now`, by default this host's time.
+def parse_budget_change(body: object, usd_per_credit: Decimal, now: datetime, zone: ZoneInfo) -> BudgetChange:
+    """Parse a request body.
 
     Raises:
         RequestRejected: the body is invalid.
@@ -165,7 +166,7 @@ def parse_budget_change(body: object, usd_per_credit: Decimal, now: datetime | N
         return _default_limit(_parse_key(body))
     amount = _parse_amount(name, body[name], allow_unlimited=not is_extra)
     needs_until = is_extra and ((amount is not None and amount.value > 0) or "until" in body)
-    until = _parse_until(body, now or datetime.now(UTC)) if needs_until else None
+    until = _parse_until(body, now, zone) if needs_until else None
     if amount is None:
         return BudgetChange(_parse_key(body), None)
     usd = amount.value if amount.unit is Unit.USD else None
@@ -189,18 +190,16 @@ def _parse_key(body: Mapping[str, Any]) -> BudgetKey:
 def _parse_amount(name: str, value: object, *, allow_unlimited: bool) -> Amount | None:
     unit = Unit.CREDITS if name.endswith("_credits") else Unit.USD
     is_scalar = isinstance(value, int | float | str) and not isinstance(value, bool)
+    parse = parse_amount_or_unlimited if allow_unlimited else parse_amount
     try:
-        return (parse_amount_or_unlimited if allow_unlimited else parse_amount)(str(value) if is_scalar else "", unit)
+        return parse(str(value) if is_scalar else "", unit, point_is_decimal=not isinstance(value, str))
     except ValueError as error:
         raise RequestRejected(f"{name} {error}.") from None
 
 
-def _parse_until(body: Mapping[str, Any], now: datetime) -> datetime:
+def _parse_until(body: Mapping[str, Any], now: datetime, zone: ZoneInfo) -> datetime:
     text = body.get("until")
     try:
-        return parse_deadline(text if isinstance(text, str) else "", now)
+        return parse_deadline(text if isinstance(text, str) else "", now, zone)
     except ValueError:
-        raise RequestRejected(
-            "until must be the time when the increase expires, in RFC 3339 format with an offset, such as "
-            "2026-11-25T18:00:00Z, or a duration, such as 12h."
-        ) from None
+        raise RequestRejected(f"until must be {DEADLINE_RULE}.") from None

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
 from decimal import Decimal
 from typing import Literal, Self
+from zoneinfo import ZoneInfo
 
 from pydantic import Field
 
+from domain.clock import format_local
 from domain.money.amounts import format_credits_with_unit, format_usd, to_credits
-from domain.money.budgets import GLOBAL_DAY, Window
+from domain.money.budgets import GLOBAL_DAY, BudgetScope, Window
 from domain.money.forecast import Forecast
 from gateway.http.responses import (
     Number,
@@ -33,7 +36,7 @@ class WindowResponse(ResponseModel):
 class ForecastResponse(ResponseModel):
     """The projected spending at the end of the window, and how reliable the projection is."""
 
-    expected_usd: Number = Field(description="The expected spending in the whole window, in dollars.")
+    expected_usd: Number = Field(description="The expected spending in the whole window, up to the limit.")
     low_usd: Number = Field(description="The lower end of the 80% interval.")
     high_usd: Number = Field(description="The upper end of the 80% interval.")
     past_days: int = Field(description="The number of complete days that the forecast is based on, at most 7.")
@@ -53,7 +56,7 @@ class ForecastResponse(ResponseModel):
 
 
 class UsersResponse(ResponseModel):
-    """The users to whom `each-user` applies, counted for each tenant."""
+    """The users to whom `each-user` applies, counted for each tenant, or the tenants under `each-tenant`."""
 
     active: int = Field(description="How many have reserved or spent anything in this window.")
     exhausted: int = Field(description="How many of them have nothing left.")
@@ -77,7 +80,7 @@ class BudgetSummary(ResponseModel):
 class BudgetResponse(BudgetSummary):
     """A budget and its current window. A limit is a number or `unlimited`; if unlimited, `free_*` is null.
 
-    Nothing is booked to `each-user` itself: each user's spending is in a budget that is `inherited` from it.
+    Nothing is booked to `each-user` or `each-tenant` itself: the spending is in budgets that are `inherited` from it.
     """
 
     budget: str = Field(description="The budget's key, such as `tenant:acme/month`.")
@@ -88,18 +91,30 @@ class BudgetResponse(BudgetSummary):
     extra_usd: Number = Field(description="The temporary increase, in dollars.")
     extra_credits: Number = Field(description="The temporary increase, in credits.")
     extra_until: Time | None = Field(description="When the temporary increase ends.")
+    extra_windows: int = Field(description="How many days or months, from this one on, each get the whole increase.")
     spent_credits: Number = Field(description="Credits spent in this window.")
     reserved_credits: Number = Field(description="Credits reserved for running jobs.")
     free_credits: Number | None = Field(description="Credits that remain for new jobs.")
     changed_by: str = Field(description="Who last changed the budget.")
     changed_at: Time = Field(description="When the budget was last changed.")
-    inherited: bool = Field(description="Whether this is a user's budget with the limit of `each-user`.")
+    inherited: bool = Field(description="Whether the limit is that of `each-user` or `each-tenant`.")
     users: UsersResponse | None = Field(description="For `each-user` and an admin token, its users. Otherwise null.")
+    tenants: UsersResponse | None = Field(description="For `each-tenant`, its tenants. Otherwise null.")
+    waiting_jobs: int = Field(description="How many of the jobs that the token can see wait for this budget.")
 
     @classmethod
     def from_balance(
-        cls, balance: Balance, forecast: Forecast, dollars: Dollars, users: Sequence[Balance] | None = None
+        cls,
+        balance: Balance,
+        forecast: Forecast,
+        dollars: Dollars,
+        *,
+        inherited: Sequence[Balance] | None,
+        waiting_jobs: int,
+        now: datetime,
+        zone: ZoneInfo,
     ) -> Self:
+        members = None if inherited is None else UsersResponse.from_balances(inherited)
         return cls(
             budget=str(balance.key),
             name=balance.key.description,
@@ -109,6 +124,7 @@ class BudgetResponse(BudgetSummary):
             extra_usd=dollars.extra,
             extra_credits=to_credits(balance.extra),
             extra_until=balance.extra_until if balance.extra else None,
+            extra_windows=balance.count_extra_windows(now, zone),
             spent_usd=dollars.spent,
             spent_credits=to_credits(balance.spent),
             reserved_usd=dollars.reserved,
@@ -116,12 +132,14 @@ class BudgetResponse(BudgetSummary):
             free_usd=dollars.remaining,
             free_credits=None if balance.remaining is None else to_credits(balance.remaining),
             window=WindowResponse.model_validate(balance.window),
-            note=_exhaustion_note(balance, dollars),
+            note=_exhaustion_note(balance, dollars, zone),
             forecast=ForecastResponse.from_forecast(forecast, dollars),
             changed_by=balance.changed_by,
             changed_at=balance.changed_at,
             inherited=balance.is_inherited,
-            users=None if users is None else UsersResponse.from_balances(users),
+            users=members if balance.key.scope is BudgetScope.EACH_USER else None,
+            tenants=members if balance.key.scope is BudgetScope.EACH_TENANT else None,
+            waiting_jobs=waiting_jobs,
         )
 
 
@@ -130,13 +148,14 @@ class BudgetsResponse(BudgetSummary):
 
     daily_limit_usd: Limit | None = Field(description="The limit of the global daily budget, in dollars.")
     budgets: list[BudgetResponse] = Field(description="Every budget that the token may see.")
+    timezone: str = Field(description="The time zone in which days and months begin, such as `Europe/Berlin`.")
 
     @classmethod
-    def from_budgets(cls, budgets: list[BudgetResponse], today: Window) -> Self:
+    def from_budgets(cls, budgets: list[BudgetResponse], today: Window, zone: ZoneInfo) -> Self:
         for budget in budgets:
             if budget.budget == str(GLOBAL_DAY):
                 summary = {name: getattr(budget, name) for name in BudgetSummary.model_fields}
-                return cls(**summary, daily_limit_usd=budget.limit_usd, budgets=budgets)
+                return cls(**summary, daily_limit_usd=budget.limit_usd, budgets=budgets, timezone=zone.key)
         return cls(
             spent_usd=Decimal(0),
             reserved_usd=Decimal(0),
@@ -146,10 +165,22 @@ class BudgetsResponse(BudgetSummary):
             forecast=None,
             daily_limit_usd=None,
             budgets=budgets,
+            timezone=zone.key,
         )
 
 
-def _exhaustion_note(balance: Balance, dollars: Dollars) -> str | None:
+class RemovalResponse(ResponseModel):
+    """What the removal of a budget did."""
+
+    budget: str = Field(description="The budget's key.")
+    follows: str | None = Field(
+        description="The budget whose limit applies instead: `each-user`, `each-tenant` or null."
+    )
+    released_jobs: int = Field(description="How many jobs waited for it, and now fit all their budgets.")
+    waiting_jobs: int = Field(description="How many jobs waited for it, and still lack another budget.")
+
+
+def _exhaustion_note(balance: Balance, dollars: Dollars, zone: ZoneInfo) -> str | None:
     committed = balance.spent + balance.reserved
     if balance.limit is None or dollars.limit is None or committed < balance.limit:
         return None
@@ -165,5 +196,5 @@ def _exhaustion_note(balance: Balance, dollars: Dollars) -> str | None:
     if not balance.amount:
         # With a limit of zero, the next window admits nothing either.
         return f"{status} No new paid work starts until the limit is raised."
-    ends = f"{balance.window.ends_at:%Y-%m-%d %H:%M} UTC"
+    ends = format_local(balance.window.ends_at, zone)
     return f"{status} No new paid work starts before {ends} unless the limit is raised."

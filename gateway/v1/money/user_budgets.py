@@ -19,7 +19,7 @@ from models.money.usage import Calendar, UsageFilter, spending_breakdown
 def user_budgets(budgets: list[BudgetResponse], reach: Reach, settings: Settings, now: datetime) -> BudgetsResponse:
     """Describe the token's own `budgets`, with its user's amounts in place of those of the global daily budget."""
     today = window_at(Period.DAY, now, settings.budget_timezone)
-    response = BudgetsResponse.from_budgets(budgets, today)
+    response = BudgetsResponse.from_budgets(budgets, today, settings.budget_timezone)
     filters = UsageFilter(today.starts_at, today.ends_at, reach)
     response.spent_usd = spending_breakdown([today], filters, Calendar.from_settings(settings)).total.usd
     response.reserved_usd = to_usd(reserved_within(reach), settings.prices_at(now).usd_per_credit)

@@ -45,9 +45,9 @@ def show_limits(waiting: int, as_json: bool) -> None:
 def set_limit(name: str, value: str, as_json: bool) -> None:
     """Change a rate limit on every process.
 
-    VALUE is COUNT/SECONDS, or several of them separated by commas. For in_flight it is a whole number. Use 'none' to
-    remove the hourly or in_flight limit, and 'default' to return to the setting. A change discards the rate learned
-    from 429 responses.
+    VALUE is a rate (50/10, 10/s, 20/min), or several separated by commas. For in_flight it is a whole number. Use
+    'none' to remove the hourly or in_flight limit, and 'default' to return to the setting. A change discards the
+    rate learned from 429 responses.
 
     Example: parsegate limits set parse 10/2
     """

@@ -1,4 +1,4 @@
-"""``parsegate quote``, ``parsegate budget`` and ``parsegate usage``."""
+"""``parsegate quote`` and ``parsegate usage``."""
 
 from __future__ import annotations
 
@@ -6,22 +6,17 @@ import math
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
-from datetime import UTC, datetime
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
 import click
 
-from domain.clock import format_utc, parse_deadline
 from domain.errors import RequestRejected
-from domain.money.amounts import MILLI, Amount, format_credits_with_unit, parse_amount_or_unlimited
-from domain.money.budgets import DEFAULT_LIMIT, parse_budget_key
 from domain.money.upper_bounds import MayCostMore
 from domain.settings import Settings, read_settings
-from domain.spelling import canonical_name
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
-from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect, has_server
+from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, connect, has_server
 from parsegate.cli.data_choice import reads_money
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.local_mode import read_status
@@ -185,118 +180,6 @@ def file_part(path: Path, stack: ExitStack) -> tuple[str, tuple[str, BinaryIO]]:
         raise RequestRejected(f"Cannot read {printable(path)}: {error.strerror}.") from None
 
 
-@click.group()
-def budget() -> None:
-    """Show or set budgets.
-
-    Example: parsegate budget set 12.50
-    """
-
-
-@budget.command("show")
-@click.option("--all-users", is_flag=True, help="List every user who has spent under each-user, not only the top ten.")
-@json_option
-@reads_money
-def show_budget(all_users: bool, as_json: bool) -> None:
-    """Show each budget's limit, spending and forecast.
-
-    Example: parsegate budget show
-    """
-    params = {"all_users": "true"} if all_users else {}
-    print_result(call_once("GET", "/v1/budget", params=params), _print_budgets, as_json=as_json)
-
-
-# Parse -1 as an (invalid) amount rather than as an option.
-@budget.command("set", context_settings={"ignore_unknown_options": True})
-@click.argument("amount", required=False)
-@click.option(
-    "--budget",
-    "name",
-    default="global/day",
-    show_default=True,
-    help="global, tenant:NAME, token:NAME, each-user, user:ID or user@TENANT:ID, followed by /day or /month.",
-)
-@click.option("--extra", default=None, metavar="AMOUNT", help="Grant a temporary increase instead; 0 ends it.")
-@click.option(
-    "--until", default=None, metavar="TIME", help="When the increase ends, such as 12h or 2026-11-25T18:00:00+01:00."
-)
-@json_option
-def set_budget(amount: str | None, name: str, extra: str | None, until: str | None, as_json: bool) -> None:
-    """Set a budget or grant a temporary increase.
-
-    AMOUNT is dollars (12.50), credits (8000credits) or unlimited. The change applies to every process at once, and
-    waiting jobs start as soon as they fit. A limit or an increase in dollars follows the price of a credit.
-
-    each-user is the limit of every user who has none of their own, counted for each tenant and user. It does not apply
-    to jobs without a user. A user's own limit wins, even if it is unlimited. The AMOUNT default removes it.
-
-    Example: parsegate budget set 100 --budget tenant:acme/month
-    """
-    change = _build_change(amount, name, extra, until)
-    budgets = call_once("PUT", "/v1/budget", json=change)
-    if not as_json:
-        click.echo(_confirmation(change))
-    print_result(budgets, _print_budgets, as_json=as_json)
-
-
-def _confirmation(change: Mapping[str, Any]) -> str:
-    """Describe a budget change in the unit that it was given in."""
-    field = next(name for name in change if name.startswith(("limit_", "extra_")))
-    value, name = change[field], change["budget"]
-    if value == DEFAULT_LIMIT:
-        return f"{name} has no limit of its own now, and follows each-user."
-    if value == "unlimited":
-        return f"Set {name} to unlimited."
-    amount = format_dollars(value) if field.endswith("_usd") else format_credits_with_unit(round(value * MILLI))
-    if field.startswith("limit_"):
-        return f"Set {name} to {amount}."
-    return f"Increased {name} temporarily by {amount}." if value else f"Ended the temporary increase of {name}."
-
-
-def _build_change(amount: str | None, name: str, extra: str | None, until: str | None) -> dict[str, Any]:
-    if (amount is None) == (extra is None):
-        raise click.UsageError("Give either a limit (12.50, 8000credits or unlimited) or --extra AMOUNT --until TIME.")
-    if until is None and canonical_name(amount, [DEFAULT_LIMIT]) == DEFAULT_LIMIT:
-        return {"budget": _parse_key(name), "limit_usd": DEFAULT_LIMIT}
-    parsed = _parse_amount(amount or extra or "")
-    if extra is not None and parsed is None:
-        raise click.UsageError("A temporary increase cannot be unlimited. Set the budget itself to unlimited.")
-    if (until is not None) != (extra is not None and parsed is not None and parsed.value > 0):
-        raise click.UsageError("Use --extra AMOUNT together with --until TIME. --extra 0 takes no --until.")
-    change: dict[str, Any] = {"budget": _parse_key(name)}
-    if parsed is None:
-        change["limit_usd"] = "unlimited"
-    else:
-        change[f"{'limit' if extra is None else 'extra'}_{parsed.unit}"] = float(parsed.value)
-    if until is not None:
-        change["until"] = _parse_time(until)
-    return change
-
-
-def _parse_amount(text: str) -> Amount | None:
-    try:
-        return parse_amount_or_unlimited(text)
-    except ValueError as error:
-        raise click.UsageError(f"Invalid amount {text[:40]!r}. It {error}.") from None
-
-
-def _parse_key(name: str) -> str:
-    try:
-        return str(parse_budget_key(name))
-    except RequestRejected as error:
-        raise click.UsageError(str(error)) from None
-
-
-def _parse_time(text: str) -> str:
-    try:
-        return format_utc(parse_deadline(text, datetime.now(UTC)))
-    except ValueError:
-        raise click.BadParameter(
-            f"{text[:40]!r}. Use a duration (12h) or a time with a UTC offset (2026-11-25T18:00:00+01:00).",
-            param_hint="--until",
-        ) from None
-
-
 @click.command()
 @click.option(
     "--by",
@@ -306,10 +189,8 @@ def _parse_time(text: str) -> str:
     type=Choice(GROUPINGS),
     help="How to group the rows. Repeat it for a row per combination.",
 )
-@click.option(
-    "--since", default=None, help="Start: an age (7d, 12h), a date, a month (2027-01), or a time with a UTC offset."
-)
-@click.option("--until", default=None, help="End: an age, a date or month (inclusive), or a time with a UTC offset.")
+@click.option("--since", default=None, help="Start: an age (7d, 12h), a date, a month (2027-01), or a time.")
+@click.option("--until", default=None, help="End: an age, a date or month (inclusive), or a time.")
 @click.option("--tenant", default=None, help="Filter by tenant.")
 @click.option("--csv", "as_csv", is_flag=True, help="Print CSV.")
 @json_option
@@ -354,12 +235,3 @@ def _describe_savings(usage: Mapping[str, Any]) -> str:
     if by_routing == usage["saved_credits"]:
         return f"Routing saved {saved}."
     return f"Reuse and routing saved {saved}. Routing's part is {pluralize(by_routing, 'credit')}."
-
-
-def _print_budgets(response: Mapping[str, Any]) -> None:
-    from parsegate.cli.money_tables import budget_notes, budget_tables
-    from parsegate.cli.tables import print_widest
-
-    print_widest(budget_tables(response["budgets"]))
-    for line in budget_notes(response):
-        click.echo(line)

@@ -8,15 +8,16 @@ from datetime import datetime
 from decimal import Decimal
 from pathlib import Path
 from typing import Any, Final
+from zoneinfo import ZoneInfo
 
 import click
 
-from domain.clock import parse_deadline
 from domain.ids import CallerId
 from domain.job.submission import DEFAULT_TENANT
-from domain.money.amounts import from_usd, to_usd
+from domain.money.amounts import Amount, Unit, to_usd
 from domain.money.budgets import BudgetKey, BudgetScope, Period
 from domain.settings import Settings, read_settings
+from domain.time_ranges import DEADLINE_RULE, parse_deadline
 from gateway.http.responses import json_number
 from models.admin.audit_log import OPERATOR
 from models.admin.tokens import TokenScope, create_token, describe_access, get_token_by_name, list_tokens, revoke_token
@@ -24,7 +25,8 @@ from models.db.database import close_connection, open_database, server_now, tran
 from models.db.startup import database_url
 from models.importing.startup import warn_about_database
 from models.migrations import migrate
-from models.money.budgets import find_balances, set_budget
+from models.money.budgets import find_balances
+from models.money.new_budgets import set_new_token_budget
 from models.recovery.checkpoint import mark_restored, unmark_restored
 from models.storage.data_directory import create_data_dir
 from models.trial.marker import DataSet
@@ -53,7 +55,7 @@ def token() -> None:
 @click.option("--tenant", default=DEFAULT_TENANT, show_default=True, type=NAME, help="The tenant that it belongs to.")
 @click.option("--user", "user_id", type=CALLER_ID, help="Limit it to this user's documents, spending and budget.")
 @click.option("--private", "is_private", is_flag=True, help="With --user: share no pages with other users.")
-@click.option("--expires", default=None, help="A lifetime (90d, 12h) or a time with a UTC offset. Default: never.")
+@click.option("--expires", default=None, help="A lifetime (90d, 12h), the last day or a time. Default: never.")
 @click.option("--budget-usd", type=USD, help="Its daily budget. Change it later with 'parsegate budget set'.")
 def create(
     name: str,
@@ -73,11 +75,11 @@ def create(
     settings = read_settings()
     with existing_database(settings):
         now = server_now()
-        expires_at = None if expires is None else _parse_expiry(expires, now)
+        expires_at = None if expires is None else _parse_expiry(expires, now, settings.budget_timezone)
         with transaction():
             # This must come first: creating a budget requires that no other lock is held yet.
             if budget_usd is not None:
-                _set_daily_budget(name, budget_usd, settings, now)
+                set_new_token_budget(name, Amount(budget_usd, Unit.USD), settings, now, initiator=OPERATOR)
             secret = create_token(
                 name,
                 TokenScope(scope),
@@ -92,24 +94,11 @@ def create(
             click.echo(describe_access(get_token_by_name(name)), err=True)
 
 
-def _set_daily_budget(name: str, usd: Decimal, settings: Settings, now: datetime) -> None:
-    key, amount = BudgetKey(BudgetScope.TOKEN, Period.DAY, name), from_usd(usd, settings.prices_at(now).usd_per_credit)
-    set_budget(key, amount, initiator=OPERATOR, now=now, zone=settings.budget_timezone, usd=usd)
-
-
-def _parse_expiry(text: str, now: datetime) -> datetime:
-    """Parse a lifetime or a timestamp into an expiry time.
-
-    Raises:
-        click.UsageError: the text is neither.
-    """
+def _parse_expiry(text: str, now: datetime, zone: ZoneInfo) -> datetime:
     try:
-        return parse_deadline(text, now)
+        return parse_deadline(text, now, zone)
     except ValueError:
-        raise click.BadParameter(
-            f"{text[:40]!r}. Use a lifetime, such as 90d, 12h or 30m, or a time, such as 2027-01-31T00:00:00Z.",
-            param_hint="--expires",
-        ) from None
+        raise click.BadParameter(f"{text[:40]!r}. Use {DEADLINE_RULE}.", param_hint="--expires") from None
 
 
 @token.command("list")

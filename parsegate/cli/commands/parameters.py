@@ -15,6 +15,7 @@ import click
 from domain.clock import parse_duration
 from domain.ids import ID_RULE, loose_uuid, parse_caller_id
 from domain.money.amounts import Unit, parse_amount
+from domain.settings import parse_rate
 from domain.spelling import canonical_name
 
 
@@ -104,6 +105,19 @@ class Seconds(click.ParamType[float]):
         return float(text)
 
 
+class RateType(click.ParamType[str]):
+    """A rate limit, converted to COUNT/SECONDS."""
+
+    name = "rate"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        try:
+            return str(parse_rate(str(value).strip()))
+        except ValueError as error:
+            self.fail(f"{str(value)[:40]!r} {error}.", param, ctx)
+
+
+RATE: Final = RateType()
 SECONDS: Final = Seconds()
 DOCUMENT: Final = DocumentFile()
 PORT: Final = Port()

@@ -14,7 +14,7 @@ from domain.config.sources import redact_url
 from domain.errors import BadSetting
 from domain.settings import Mode, Settings, check_server_settings, read_settings
 from domain.telemetry.logs import configure_logs
-from parsegate.cli.commands.parameters import PORT
+from parsegate.cli.commands.parameters import PORT, RATE
 from parsegate.cli.formatting import mode_name
 from parsegate.cli.output import print_location_warnings
 
@@ -180,10 +180,10 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
 @click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
 @click.option("--port", default=9009, show_default=True, type=PORT, help="Use 0 for any free port.")
 @click.option("--seed", default=0, show_default=True, help="The random seed.")
-@click.option("--parse-limit", default="500/10", show_default=True, help="Rate limit for parse jobs, as COUNT/SECONDS.")
-@click.option("--upload-limit", default="50/1", show_default=True, help="Upload limit per project, as COUNT/SECONDS.")
-@click.option("--read-limit", help="Rate limit for GET calls, as COUNT/SECONDS.")
-@click.option("--total-limit", help="Rate limit over all calls, as COUNT/SECONDS.")
+@click.option("--parse-limit", default="500/10", type=RATE, show_default=True, help="Rate limit for parse jobs.")
+@click.option("--upload-limit", default="50/1", type=RATE, show_default=True, help="Upload limit per project.")
+@click.option("--read-limit", type=RATE, help="Rate limit for GET calls.")
+@click.option("--total-limit", type=RATE, help="Rate limit over all calls.")
 @click.option(
     "--limit-algorithm",
     default="sliding",

@@ -14,9 +14,10 @@ import click
 from domain.errors import RequestRejected
 from domain.job.states import JobState
 from domain.job.transitions import WAS_UPLOADED
+from parsegate.cli.budget_time import format_budget_time
 from parsegate.cli.parse.manifest import STATE_FOLDER, Entry, Manifest, open_manifest
 from parsegate.cli.parse.records import Job
-from parsegate.cli.parse.report import count, format_time
+from parsegate.cli.parse.report import count
 from parsegate.cli.parse.server import UNFINISHED_STATES
 from parsegate_client import Client, Conflict
 from parsegate_client import Job as ClientJob
@@ -89,7 +90,7 @@ class Withdrawal:
         if self.paid_pages:
             kept = f"Parsegate keeps its {count(self.paid_pages, 'paid page')}"
             if job.kept_until is not None:
-                kept += f" until {format_time(job.kept_until)}"
+                kept += f" until {format_budget_time(job.kept_until)}"
             return f"kept      {job.filename}: {kept}. A run that resumes it pays only for the rest."
         if not job.uploaded:
             return None

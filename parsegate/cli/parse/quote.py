@@ -20,6 +20,7 @@ from domain.money.amounts import format_usd, from_credits, to_usd
 from domain.money.prices import Prices
 from domain.money.upper_bounds import MayCostMore
 from domain.settings import Routing, Settings, read_settings
+from parsegate.cli.budget_time import format_budget_time
 from parsegate.cli.parse.actions import Action, Decision, Reason
 from parsegate.cli.parse.full_disk import is_store_error
 from parsegate.cli.parse.inputs import Input
@@ -34,7 +35,7 @@ from parsegate.cli.parse.price import (
     price_without_routing,
 )
 from parsegate.cli.parse.records import Job, JobPrice
-from parsegate.cli.parse.report import Report, count, format_time
+from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.server import Server
 from parsegate.cli.quote_notes import credit_notes, files_over_budget, rate_note, read_rate
 from parsegate.cli.savings.files import describe_too_large
@@ -334,7 +335,7 @@ def budget_lines(quote: Mapping[str, Any]) -> Iterator[str]:
     starts = [file["starts_at"] for file in over if file["starts_at"] != "never"]
     outcome = {"mock": "parsed locally", "reject": "rejected"}.get(quote["on_budget_exhausted"])
     if outcome is None and starts:
-        yield f"The remaining budget may not cover {len(starts):,} of them until {format_time(min(starts))}."
+        yield f"The remaining budget may not cover {len(starts):,} of them until {format_budget_time(min(starts))}."
     if lost := len(over) - (0 if outcome else len(starts)):
         yield f"The budget does not cover {lost:,} of them, which will be {outcome or 'rejected'}."
 

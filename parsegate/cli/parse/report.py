@@ -22,6 +22,7 @@ from domain.job.non_documents import NON_DOCUMENT_WARNING, WHAT_IS_NO_DOCUMENT
 from domain.job.states import JobState
 from domain.job.waiting import WaitCause
 from domain.money.amounts import format_usd, to_usd
+from parsegate.cli.budget_time import format_budget_time
 from parsegate.cli.formatting import sentence
 from parsegate.cli.local_mode import describe_kept
 from parsegate.cli.parse.manifest import Entry, Origin
@@ -68,14 +69,10 @@ def count(number: int, noun: str) -> str:
     return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
 
-def format_time(text: str) -> str:
-    return f"{text[:16].replace('T', ' ')} UTC"
-
-
 def describe_wait(job: Job) -> str:
     """Say when a deferred job starts, and why it waits."""
     starts_at = job.expected_start_at or job.due_at
-    start = f"Expected to start at {format_time(starts_at)}." if starts_at else "Its start is not known yet."
+    start = f"Expected to start at {format_budget_time(starts_at)}." if starts_at else "Its start is not known yet."
     return f"{start} {job.message or ''}".rstrip()
 
 

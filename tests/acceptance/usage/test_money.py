@@ -140,7 +140,7 @@ def test_billing_discrepancy_can_be_listed_and_explained(start_program: Start, t
             for amount in ("NaN", "Infinity", "much", "1000001", "800000001credits", "5euros", "0x10")
         ],
         (("budget", "set", "--extra", "unlimited", "--until", "2030-01-01T00:00:00Z"), "unlimited"),
-        (("budget", "set", "--extra", "5", "--until", "tomorrow"), "'tomorrow'"),
+        (("budget", "set", "--extra", "5", "--until", "soon"), "'soon'"),
         (("budget", "set", "5", "--budget", "acme"), "tenant:"),
         (("quote",), "PATH"),
         (("quote", "nowhere.pdf"), "nowhere.pdf"),

@@ -11,7 +11,7 @@ from models.admin.tokens import TokenScope
 from models.jobs.duplicates import job_fingerprint
 from models.jobs.records import get_job
 from models.storage.usage import used_bytes
-from parsegate.cli.money_tables import budget_notes
+from parsegate.cli.budget_tables import budget_notes
 from tests.support.gateway_harness import uuid_of
 from tests.support.ocr import PAGE_CREDITS, ocr_site
 from tests.support.private_users import ANYWHERE, TENANT, user_of

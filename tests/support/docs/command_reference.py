@@ -33,8 +33,11 @@ If an abbreviated id matches several jobs, the command lists them and changes no
 `GET /v1/documents?id_prefix=0b9f`.
 
 Names are read in any case, with spaces, hyphens or underscores. An amount is `5`, `'$5'`, `8000credits` or `unlimited`;
-`1,000` is refused as ambiguous. A duration is `90s`, `30m`, `12h`, `7d` or `2 weeks`. Settings, the API and the
-dashboard read values in the same way, but LlamaParse's `options` keep their exact spelling.
+a thousands comma needs its unit, as in `'$1,000'`, and `1.000` is refused as ambiguous. A rate is `50/10`, `10/s` or
+`20/min`. A duration is `90s`, `30m`, `12h`, `7d` or `2 weeks`. A time is `18:00`, `tomorrow`, `2027-01-31 18:00` or
+`2027-01-31T17:00:00Z`. Without an offset it is in `PARSEGATE_BUDGET_TIMEZONE`, and a last day is included.
+Settings, the API and the dashboard read values in the same way, but a point in a setting or a JSON number always marks
+decimals. LlamaParse's `options` keep their exact spelling.
 """
 MIN_COMMANDS_SHARING: Final = 3
 """An option that this many commands describe in the same words is described once, at the top."""

@@ -127,6 +127,7 @@ def asyncapi() -> dict[str, Any]:
             "subject": {**text, "description": "The job, batch, budget or endpoint that the event concerns."},
             "time": {**text, "format": "date-time"},
             "datacontenttype": {"const": "application/json"},
+            "text": {**text, "description": "Only in budget events: a sentence for people, in Slack's format."},
         },
     }
     events = {_name(one): _message(one, envelope) for one in EventType}

@@ -8,19 +8,18 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from domain.clock import parse_deadline
 from domain.errors import BadSetting, RequestRejected
 from domain.job.states import JobState
 from domain.job.submission import Submission
 from domain.money.amounts import Amount, Unit, parse_amount
 from domain.money.budgets import parse_budget_key, parse_limit
-from domain.settings import read_settings
+from domain.settings import parse_rates, read_settings
 from domain.spelling import canonical_name
-from domain.time_ranges import parse_bound
+from domain.time_ranges import parse_bound, parse_deadline
 from gateway.v1.money.budget_change import parse_budget_change
 
 NOW = datetime(2026, 11, 25, 18, tzinfo=UTC)
-
+BERLIN = ZoneInfo("Europe/Berlin")
 USD_PER_CREDIT = Decimal("0.00125")
 
 
@@ -50,7 +49,7 @@ def test_dollars_mean_the_same_in_settings_limits_and_requests(text):
     assert read_settings({"PARSEGATE_DAILY_BUDGET_USD": text}, None).daily_budget_usd == 5
     assert (
         parse_limit(text, USD_PER_CREDIT)
-        == parse_budget_change({"limit_usd": text}, USD_PER_CREDIT).amount
+        == parse_budget_change({"limit_usd": text}, USD_PER_CREDIT, NOW, BERLIN).amount
         == 4_000_000
     )
 
@@ -60,6 +59,10 @@ def test_dollars_mean_the_same_in_settings_limits_and_requests(text):
     [
         ("$1,000.50", Amount(Decimal("1000.5"), Unit.USD)),
         ("2,000,000 Credits", Amount(Decimal(2_000_000), Unit.CREDITS)),
+        ("$1,000", Amount(Decimal(1000), Unit.USD)),
+        ("10,000 credits", Amount(Decimal(10_000), Unit.CREDITS)),
+        ("$1.125", Amount(Decimal("1.125"), Unit.USD)),
+        ("0.005", Amount(Decimal("0.005"), Unit.USD)),
         ("1 credit", Amount(Decimal(1), Unit.CREDITS)),
     ],
 )
@@ -70,7 +73,7 @@ def test_unambiguous_commas_and_units_are_read(text, amount):
 @pytest.mark.parametrize(
     ("text", "cause"),
     [
-        *[(text, "1000 or 1: the comma is ambiguous") for text in ("1,000", "$1,000")],
+        ("1,000", "1000 or 1: the comma is ambiguous"),
         *[(text, "point for decimals") for text in ("12,50", "1.000,50", "1,00.5")],
         *[(text, "currency") for text in ("€5", "5 EUR", "£5", "C$5", "$5 CAD", "5euros", "CHF 5")],
         *[(text, "not credits") for text in ("5 credits", "$5 credits")],
@@ -81,7 +84,7 @@ def test_refused_amount_names_the_cause(text, cause):
     with pytest.raises(BadSetting, match=cause):
         read_settings({"PARSEGATE_DAILY_BUDGET_USD": text}, None)
     with pytest.raises(RequestRejected, match=cause):
-        parse_budget_change({"limit_usd": text}, USD_PER_CREDIT)
+        parse_budget_change({"limit_usd": text}, USD_PER_CREDIT, NOW, BERLIN)
 
 
 def test_spelling_does_not_change_settings():
@@ -110,7 +113,11 @@ def test_budget_key_keeps_the_case_of_its_subject(text, key):
 
 @pytest.mark.parametrize(("text", "hours"), [("7d", 168), (" 2 Weeks", 336), ("12H", 12), ("30m", 0.5)])
 def test_duration_counts_back_for_a_report_and_forward_for_a_deadline(text, hours):
-    assert NOW - parse_bound(text, NOW, ZoneInfo("UTC")) == parse_deadline(text, NOW) - NOW == timedelta(hours=hours)
+    assert (
+        NOW - parse_bound(text, NOW, ZoneInfo("UTC"))
+        == parse_deadline(text, NOW, BERLIN) - NOW
+        == timedelta(hours=hours)
+    )
 
 
 @pytest.mark.parametrize("text", ["7", "1M", "0d", "-7d", "999999w", "1 month"])
@@ -118,4 +125,64 @@ def test_unclear_duration_is_rejected(text):
     with pytest.raises(ValueError):
         parse_bound(text, NOW, ZoneInfo("UTC"))
     with pytest.raises(ValueError):
-        parse_deadline(text, NOW)
+        parse_deadline(text, NOW, BERLIN)
+
+
+@pytest.mark.parametrize("text", ["1.000", "12.345", "$1.000", "$2.500", "10.000 credits", "10,000"])
+def test_an_ambiguous_amount_is_refused_with_two_spellings_that_work(text):
+    with pytest.raises(ValueError, match="ambiguous") as refusal:
+        parse_amount(text)
+    thousands, decimal = str(refusal.value).removeprefix("must be written ").partition(":")[0].split(" or ")
+    assert parse_amount(thousands).value == parse_amount(decimal).value * 1000
+
+
+def test_a_point_marks_decimals_in_settings_and_json_numbers():
+    assert read_settings({"PARSEGATE_DAILY_BUDGET_USD": "2.500"}, None).daily_budget_usd == Decimal("2.5")
+    assert parse_budget_change({"limit_usd": 1.125}, USD_PER_CREDIT, NOW, BERLIN).usd == Decimal("1.125")
+    with pytest.raises(RequestRejected, match="ambiguous"):
+        parse_budget_change({"limit_usd": "1.000"}, USD_PER_CREDIT, NOW, BERLIN)
+
+
+def test_a_rate_may_name_its_unit():
+    assert parse_rates("10/s, 20/min,5 per 10 s,900/Hour,7/2m") == parse_rates("10/1,20/60,5/10,900/3600,7/120")
+
+
+@pytest.mark.parametrize("text", ["10/", "10/M", "10/0s", "0/s", "10/month", "1,000/h", "1/999999w", "10"])
+def test_an_unclear_rate_is_refused(text):
+    with pytest.raises(ValueError):
+        parse_rates(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "local"),
+    [
+        ("20:30", "2026-11-25 20:30"),
+        ("18:00", "2026-11-26 18:00"),  # It is 19:00 in Berlin.
+        ("9pm", "2026-11-25 21:00"),
+        ("12 AM", "2026-11-26 00:00"),
+        ("today", "2026-11-26 00:00"),
+        ("midnight", "2026-11-26 00:00"),
+        ("Tomorrow", "2026-11-27 00:00"),
+        ("tomorrow at 8:00", "2026-11-26 08:00"),
+        ("2026-12-01", "2026-12-02 00:00"),
+        ("2026-12-01 18:00 CET", "2026-12-01 18:00"),
+        ("2026-12-01 18:00 UTC", "2026-12-01 19:00"),
+        ("2026-12-01 18:00 +02:00", "2026-12-01 17:00"),
+        ("2026-12-01T18:00:00Z", "2026-12-01 19:00"),
+        ("in 2 hours", "2026-11-25 21:00"),
+    ],
+)
+def test_a_deadline_is_read_in_the_budget_time_zone(text, local):
+    assert parse_deadline(text, NOW, BERLIN) == datetime.fromisoformat(local).replace(tzinfo=BERLIN)
+
+
+@pytest.mark.parametrize("text", ["25:00", "13pm", "18:00 EST", "friday 18:00", "2026-12-01T18:00", "9999-12-31"])
+def test_an_unclear_time_is_refused(text):
+    with pytest.raises(ValueError):
+        parse_deadline(text, NOW, BERLIN)
+
+
+def test_a_period_is_bounded_by_days_and_times_in_words():
+    assert parse_bound("yesterday", NOW, BERLIN) == datetime(2026, 11, 24, tzinfo=BERLIN)
+    assert parse_bound("yesterday", NOW, BERLIN, is_end=True) == datetime(2026, 11, 25, tzinfo=BERLIN)
+    assert parse_bound("18:00", NOW, BERLIN) == datetime(2026, 11, 25, 18, tzinfo=BERLIN)

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import pytest
 
@@ -13,6 +14,8 @@ from domain.errors import RequestRejected
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key, parse_limit
 from gateway.v1.money.budget_change import BudgetChange, parse_budget_change
 
+NOW = datetime(2026, 11, 25, tzinfo=UTC)
+ZONE = ZoneInfo("UTC")
 USD_PER_CREDIT = Decimal("0.00125")
 UNTIL = "2026-11-25T19:00:00+01:00"
 ACME = parse_budget_key("tenant:acme/month")
@@ -52,11 +55,11 @@ INVALID_AMOUNTS: list[Any] = [
     ],
 )
 def test_valid_budget_change_is_parsed(body: dict[str, Any], change: BudgetChange) -> None:
-    assert parse_budget_change(body, USD_PER_CREDIT) == change
+    assert parse_budget_change(body, USD_PER_CREDIT, NOW, ZONE) == change
 
 
 def test_dollars_convert_to_credits_at_the_current_price() -> None:
-    assert parse_budget_change({"daily_limit_usd": 1}, Decimal("0.003")).amount == 333_333, (
+    assert parse_budget_change({"daily_limit_usd": 1}, Decimal("0.003"), NOW, ZONE).amount == 333_333, (
         "never more than was granted"
     )
     assert parse_limit("1", Decimal("0.003")) == 333_333
@@ -67,7 +70,7 @@ def test_dollars_convert_to_credits_at_the_current_price() -> None:
 def test_invalid_amount_is_rejected(name: str, value: object) -> None:
     expiry = {"until": UNTIL} if name.startswith("extra") else {}
     with pytest.raises(RequestRejected, match=rf"{name} must"):
-        parse_budget_change({name: value, **expiry}, USD_PER_CREDIT)
+        parse_budget_change({name: value, **expiry}, USD_PER_CREDIT, NOW, ZONE)
 
 
 @pytest.mark.parametrize(
@@ -91,18 +94,18 @@ def test_invalid_amount_is_rejected(name: str, value: object) -> None:
         ({"limit_usd": 1, "budget": "tenant:acme/week"}, "tenant:acme/week"),
         ({"limit_usd": 1, "budget": "user:b\nob/day"}, "user id.*128"),
         *[
-            ({"extra_usd": 1, "until": until}, "RFC 3339")
-            for until in (None, 7, "", "tomorrow", "2026-11-25T18:00:00", "0001-01-01T00:00:00+23:00")
+            ({"extra_usd": 1, "until": until}, "until must be")
+            for until in (None, 7, "", "soon", "2026-11-25T18:00:00", "0001-01-01T00:00:00+23:00")
         ],
-        ({"extra_usd": 1}, "RFC 3339"),
-        ({"extra_usd": 0, "until": "tomorrow"}, "RFC 3339"),
+        ({"extra_usd": 1}, "until must be"),
+        ({"extra_usd": 0, "until": "soon"}, "until must be"),
     ],
 )
 def test_malformed_budget_change_is_rejected(body: object, named: str) -> None:
     with pytest.raises(RequestRejected, match=named):
-        parse_budget_change(body, USD_PER_CREDIT)
+        parse_budget_change(body, USD_PER_CREDIT, NOW, ZONE)
 
 
 def test_a_user_is_named_by_uuid() -> None:
     body = {"budget": f"user:{UUID(int=7)}", "limit_usd": 1}
-    assert str(parse_budget_change(body, USD_PER_CREDIT).key) == f"user:{UUID(int=7)}/day"
+    assert str(parse_budget_change(body, USD_PER_CREDIT, NOW, ZONE).key) == f"user:{UUID(int=7)}/day"

@@ -13,6 +13,7 @@ from actors.admission.budget_alerts import report_thresholds
 from actors.scheduler.loop import sweep
 from domain.errors import BadSetting, RequestRejected
 from domain.job.states import JobState
+from domain.money.budgets import parse_budget_key
 from domain.settings import read_settings
 from domain.wire.events import EventType
 from models.admin.tokens import TokenScope
@@ -22,6 +23,7 @@ from parsegate.doctor.checks import check_alert_url, run_checks
 from parsegate_client import InvalidSignature, verify_callback
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import running_gateway
+from tests.support.money import limit
 from tests.support.provider.simulator_fixtures import receiver
 from tests.support.small_budget import TEN, submit
 from tests.support.world import SECRET_KEY, world_of
@@ -74,6 +76,19 @@ def test_alerts_arrive_once_and_signed_with_their_own_secret(simulator, tmp_path
         verified(receiver, secret())
 
 
+def test_an_alert_has_a_text_for_a_chat_in_which_a_name_stays_text(simulator, tmp_path, receiver):
+    tenant = "<!channel> `*a&b*"
+    with alerting(simulator, tmp_path, receiver.url) as world:
+        limit(parse_budget_key("each-tenant"), 4)
+        world.run_until(submit(world, 3, tenant=tenant, tier="fast"))
+        world.run_until(submit(world, 2, tenant=tenant, tier="fast"), JobState.DEFERRED)
+        deliver(world)
+    texts = {event["type"]: event["text"] for event in (json.loads(one.body) for one in receiver.received)}
+    assert all("tenant `&lt;!channel&gt; '*a&amp;b*` has" in text for text in texts.values())
+    assert "50%" in texts[EventType.THRESHOLD]
+    assert "$0.00125 of $0.005 left" in texts[EventType.EXHAUSTED]
+
+
 def test_failed_alert_is_retried_and_only_admins_see_it(simulator, tmp_path, receiver):
     receiver.statuses = [503]
     with alerting(simulator, tmp_path, receiver.url) as world, running_gateway(tmp_path / "store") as gateway:
@@ -95,6 +110,7 @@ def test_provider_account_without_credits_is_an_alert_too(simulator, tmp_path, r
         world.run_until(submit(world, 1), JobState.DEFERRED)
         deliver(world)
     assert [event.data["budget"] for event in verified(receiver, secret("--alerts"))] == ["account"]
+    assert "no credits" in json.loads(receiver.received[0].body)["text"]
 
 
 def test_invalid_url_is_refused_without_being_shown():

@@ -207,5 +207,5 @@ def test_a_user_gets_a_limit_of_their_own_and_returns_to_that_of_each_user(site)
 
     assert admin.send("budgets/new", scope="user", subject="ada", period="day", limit="9 credits").status_code == 303
     assert balance("user:ada").remaining == 4000
-    admin.send(edit, do="remove_limit")
+    admin.send(edit, do="remove")
     assert (balance("user:ada").remaining, balance("user:ada").is_inherited) == (0, True)

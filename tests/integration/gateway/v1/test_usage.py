@@ -121,7 +121,7 @@ def test_csv_escapes_spreadsheet_formulas(spending: Gateway) -> None:
         "by=",
         "by=day&by=planet",
         "since=2026-13",
-        "since=yesterday",
+        "since=recently",
         "since=2026-02-30",
         "since=2026-11-24T12:00:00",
         "until=9999-12-31T23:59:59-23:59",

@@ -1,0 +1,27 @@
+"""Shows when a waiting job starts in the budget's time zone, as the job's own message does."""
+
+from __future__ import annotations
+
+from typing import Final
+from zoneinfo import ZoneInfo
+
+import click
+
+from domain.clock import format_local, parse_utc
+from domain.settings import read_settings
+
+_KEY: Final = f"{__name__}.zone"
+
+
+def format_budget_time(text: str) -> str:
+    """Format a time from an API response."""
+    return format_local(parse_utc(text), budget_zone())
+
+
+def budget_zone() -> ZoneInfo:
+    """Return the configured zone. A command reads it once, because it may print a time for each of many files."""
+    context = click.get_current_context(silent=True)
+    known: dict[str, ZoneInfo] = {} if context is None else context.meta
+    if _KEY not in known:
+        known[_KEY] = read_settings().budget_timezone
+    return known[_KEY]

@@ -1,0 +1,88 @@
+"""A budget's card, its waiting jobs and its removal, in a real browser."""
+
+from datetime import timedelta
+
+import pytest
+from playwright.sync_api import expect
+
+from domain.money.amounts import ZERO
+from domain.money.budgets import parse_budget_key
+from models.admin.tokens import TokenScope, create_token, revoke_token
+from models.money.budgets import set_budget
+from tests.browser.day import BERLIN, NOON
+from tests.support.money import create_job, defer
+
+PAID = {"PARSEGATE_MODE": "real", "LLAMA_CLOUD_API_KEY": "llx-test", "LLAMA_CLOUD_BASE_URL": "http://127.0.0.1:9"}
+"""Home mentions no budget in local mode. Without a worker, nothing calls the provider."""
+SCREENS = pytest.mark.parametrize(
+    "visit", [{}, {"viewport": {"width": 390, "height": 800}}], ids=["desktop", "phone"], indirect=True
+)
+
+
+def block(name):
+    set_budget(parse_budget_key(name), ZERO, initiator="test", now=NOON, zone=BERLIN)
+
+
+def open_page(visit, path):
+    page = visit.log_in()
+    page.goto(f"{visit.gateway.url}/dashboard/{path}")
+    return page
+
+
+@SCREENS
+def test_a_card_links_its_waiting_jobs_and_its_removal_releases_them(visit, capture):
+    block("tenant:acme")
+    block("each-tenant")
+    for tenant in ("acme", "globex", "globex"):
+        defer(create_job(NOON, tenant=tenant), NOON + timedelta(hours=9), waits_for=f"tenant:{tenant}/day")
+    page = open_page(visit, "budgets")
+    card = page.locator(".budget", has_text="Daily budget of each tenant")
+    expect(page.locator(".budget", has_text="tenant acme")).to_contain_text("1 job waiting")
+    capture(page, "waiting-budgets")
+
+    card.get_by_role("link", name="2 jobs waiting").click()
+    expect(page.locator(".jobs tbody tr")).to_have_count(2)
+    capture(page, "waiting-jobs")
+
+    page.go_back()
+    card.get_by_role("link", name="Edit").click()
+    page.get_by_text("Remove this budget").click()
+    expect(page.locator("details[open] form")).to_contain_text("up to 2 waiting jobs")
+    capture(page, "remove-budget")
+    page.get_by_role("button", name="Remove budget").click()
+    expect(page.locator(".notice")).to_contain_text("released 2 waiting jobs")
+    expect(card).to_have_count(0)
+
+
+def test_an_increase_until_tomorrow_shows_its_total(visit):
+    page = open_page(visit, "budgets/edit?budget=global/day")
+    expect(page.get_by_text("Remove this budget")).to_have_count(0)
+    page.get_by_label("Amount").fill("$1,000")
+    page.get_by_label("Until").fill("tomorrow")
+    page.get_by_role("button", name="Grant increase").click()
+
+    expect(page.locator(".budget").first).to_contain_text("Each of 2 days gets the whole increase: $2,000.00")
+
+
+@pytest.mark.parametrize("gateway", [PAID], indirect=True)
+def test_the_budget_of_a_revoked_token_needs_no_attention(visit):
+    create_token("scans", TokenScope.SUBMIT, now=NOON)
+    block("token:scans")
+    page = visit.log_in()
+    expect(page.locator("main")).to_contain_text("token scans is used up")
+
+    revoke_token("scans", NOON)
+    page.reload()
+    expect(page.locator("main")).not_to_contain_text("token scans")
+
+
+def test_a_new_token_does_not_replace_a_budget_of_its_name(visit):
+    visit.expected.append("status of 422")
+    block("token:scans")
+    page = open_page(visit, "tokens/new")
+    page.get_by_label("Name", exact=True).fill("scans")
+    page.get_by_label("Shared:").check()
+    page.get_by_label("Daily budget").fill("10,000 credits")
+    page.get_by_role("button", name="Create token").click()
+
+    expect(page.get_by_role("alert")).to_contain_text("already has a limit of 0 credits")
