@@ -6,6 +6,7 @@ failure that is not provably the provider's is an `ProviderResponseLost`, becaus
 
 from __future__ import annotations
 
+import html
 import io
 import json
 import re
@@ -38,6 +39,10 @@ REDACTED: Final = "[secret]"
 
 _MAY_ECHO_SECRETS: Final = frozenset({"error_message", "error", "name"})
 """Fields in which the provider may echo the request. The document's text is never redacted."""
+
+_HTML: Final = re.compile(r"<(?:!doctype html|html|head|body|title|h1|p|div|center)[\s>]", re.IGNORECASE)
+_TITLE: Final = re.compile(r"<(?:title|h1|p)\b[^<>]{0,200}>([^<>]{1,120})", re.IGNORECASE)
+"""A page's title, or else its first heading or paragraph."""
 
 NOTHING_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.UnsupportedProtocol)
 
@@ -86,10 +91,18 @@ class ResponsePolicy:
         """`text` as one line, without secrets or control characters."""
         return " ".join("".join(char if char.isprintable() else " " for char in self.redact(text)).split())
 
+    def quote(self, body: str) -> str:
+        """A response's text for a message. An HTML page is only named, with its title."""
+        if not _HTML.search(body):
+            return self.printable(body)
+        title = _TITLE.search(self.redact(body))
+        name = self.printable(html.unescape(title[1])) if title else ""
+        return f"an HTML page, probably from a proxy ({name})" if name else "an HTML page, probably from a proxy"
+
     def invalid(self, message: str, body: bytes | str = b"") -> ParsegateError:
         """The error for a response that cannot be the provider's. It quotes the start of `body`."""
         text = body if isinstance(body, str) else body[:MAX_ERROR_BYTES].decode("utf-8", "replace")
-        evidence = self.printable(text)[:MAX_EVIDENCE_CHARS]
+        evidence = self.quote(text)[:MAX_EVIDENCE_CHARS]
         if not self.paid:
             return InvalidResponse(message, evidence=evidence)
         suffix = f": {evidence!r}" if evidence else ""
@@ -191,7 +204,7 @@ def status_error(raw: RawResponse, policy: ResponsePolicy) -> ParsegateError | N
     is_trusted = raw.status in TRUSTED_STATUSES or raw.status >= 500 or is_json
     if raw.status < 400 or (detail is None and not is_trusted):
         return policy.invalid(f"the HTTP {raw.status} response does not look like the provider's", raw.body)
-    text = policy.printable(raw.body.decode("utf-8", "replace") if detail is None else detail) or "(no details)"
+    text = policy.quote(raw.body.decode("utf-8", "replace") if detail is None else detail) or "(no details)"
     return error_for_status(raw.status, text, retry_after_s=_retry_after_s(raw), paid_call=policy.paid)
 
 

@@ -69,6 +69,16 @@ class Breaker:
         """True while it is open or half open."""
         return self.opened_at is not None
 
+    @property
+    def is_key_rejected(self) -> bool:
+        return self.refused_key is not None
+
+    @property
+    def cause(self) -> str:
+        """Why it is open, for people."""
+        problem = "LlamaParse rejected the API key" if self.is_key_rejected else "LlamaParse is unavailable"
+        return f"{problem}: {self.why}"
+
     def state(self, *, is_probed: bool) -> BreakerState:
         """The state, given whether a probe is in progress."""
         if not self.is_open:

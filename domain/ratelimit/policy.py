@@ -192,6 +192,8 @@ def opens_at(gate: Gate, now: datetime) -> Opening:
     if gate.in_flight_remaining is not None and gate.in_flight_remaining <= ahead:
         behind = ahead - gate.in_flight_remaining + 1
         opening = opening.later(now + timedelta(seconds=1.0) + behind * spacing(gate), "too many jobs are in flight")
+    if gate.breaker_opening is not None and opening.at > now:
+        return Opening(opening.at, gate.breaker_opening.why)  # The jobs that are ahead wait for the same reason.
     return opening
 
 

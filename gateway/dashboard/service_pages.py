@@ -35,11 +35,13 @@ from models.admin.credit_outage import is_out_of_credits
 from models.admin.rejected_webhooks import count_rejections, latest_rejections
 from models.admin.tokens import TokenScope
 from models.db.database import server_now
+from models.jobs.fallbacks import RECENT_DAYS, REDO_COMMAND, count_fallbacks, list_fallbacks
 from models.jobs.listing import JobFilter, list_jobs
 from models.ratelimit.breakers import list_breakers
 from models.ratelimit.status import list_limits, list_waiting_jobs
 
 MAX_WAITING: Final = 50
+MAX_FALLBACKS: Final = 20
 MAX_LETTERS: Final = 100
 MAX_REJECTED: Final = 100
 MODES: Final[Mapping[Mode, str]] = {
@@ -84,20 +86,25 @@ class ServicePage(Page):
 
     def _load(self, fields: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         now = server_now()
-        waiting = list_waiting_jobs(MAX_WAITING, viewer.reach)
+        limits = list_limits(configured_limits(self._settings), now)
+        waiting = list_waiting_jobs(MAX_WAITING, viewer.reach, limits)
         visible = list_jobs(JobFilter(job_ids=[each.job_id for each in waiting]), MAX_WAITING)
         filenames = {job.job_id: job.document.filename for job in visible}
         mode = self._mode.show()
         return {
             "mode": mode,
             "is_out_of_credits": is_out_of_credits(mode.mode, formatter.now),
+            "fallback_count": count_fallbacks(viewer.reach, formatter.now),
+            "fallbacks": list_fallbacks(viewer.reach, formatter.now, MAX_FALLBACKS),
+            "fallback_days": RECENT_DAYS,
+            "redo_command": REDO_COMMAND,
             "modes": MODES,
             "fields": fields,
             "endpoints": [
                 (view, formatter.time(view.breaker.opened_at) if view.breaker.opened_at is not None else None)
                 for view in list_breakers(now)
             ],
-            "limits": [LimitView.from_status(each) for each in list_limits(configured_limits(self._settings), now)],
+            "limits": [LimitView.from_status(each) for each in limits],
             "waiting": [
                 (each, filenames[each.job_id], "" if each.at is None else formatter.time(each.at))
                 for each in waiting

@@ -99,7 +99,7 @@ def find_fallback_jobs(limit: int, selection: RedoSelection = ALL_RESULTS, *, af
 
     `after` is the last job of an earlier call.
     """
-    query = _redoable_jobs(selection)
+    query = redoable_jobs(selection)
     if not selection.upload_local:
         query = query.where(~Job.is_kept_local)
     if after is not None:
@@ -114,10 +114,11 @@ def count_kept_local(selection: RedoSelection) -> int:
     if selection.upload_local:
         return 0
     with reading():
-        return int(_redoable_jobs(selection).where(Job.is_kept_local).count())
+        return int(redoable_jobs(selection).where(Job.is_kept_local).count())
 
 
-def _redoable_jobs(selection: RedoSelection) -> Any:
+def redoable_jobs(selection: RedoSelection) -> Any:
+    """Select the completed jobs with `mock` pages that no later job replaces, and that may be uploaded."""
     later: Any = Job.alias()
     may_be_paid = Attempt.select().where(Attempt.job == later.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)))
     redone = later.select().where(

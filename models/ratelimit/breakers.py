@@ -81,8 +81,8 @@ def next_probe(row: RateLimitState, now: datetime) -> Opening | None:
     if breaker.probe_at is None:
         return None
     if _is_probed(row, now):
-        return Opening(now + PROBE_PAUSE, "a test request is checking whether the provider has recovered")
-    return Opening(breaker.probe_at, f"circuit breaker open: {breaker.why}")
+        return Opening(now + PROBE_PAUSE, breaker.cause)
+    return Opening(breaker.probe_at, breaker.cause)
 
 
 def begin_probe(row: RateLimitState, permit_id: int) -> None:

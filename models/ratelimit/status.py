@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from enum import StrEnum
 from typing import Any, Final
 from uuid import UUID
 
 from domain.job.states import JobState
+from domain.job.waiting import ACCOUNT
 from domain.ratelimit.account import SHARED, Account
 from domain.ratelimit.learning import Learned
 from domain.ratelimit.policy import EndpointGroup, Limits, describe_rate
@@ -17,6 +19,7 @@ from domain.settings import Rate
 from models.db.database import reading
 from models.jobs.queue import waiting_jobs
 from models.jobs.visibility import within
+from models.ratelimit.breakers import load_breaker
 from models.ratelimit.learned_limits import load_account
 from models.ratelimit.overrides import NAMES, NONE, format_rates, read_rows
 from models.ratelimit.permits import IS_IN_PROGRESS, IS_WAITING, attempts_in_flight
@@ -30,6 +33,17 @@ _BEFORE_SENT: Final = (JobState.RECEIVED, JobState.RESERVED, JobState.IN_DOUBT)
 NEXT_PASS: Final = "Queued for the next admission pass."
 
 
+class HoldUp(StrEnum):
+    """What keeps a job waiting, if that is not the limit in whose queue it is."""
+
+    KEY_REJECTED = "key_rejected"
+    OUTAGE = "outage"
+    PROVIDER_PAUSE = "provider_pause"
+    CREDITS = "credits"
+    HOURLY = "hourly"
+    IN_FLIGHT = "in_flight"
+
+
 @dataclass(frozen=True)
 class LimitStatus:
     """The state of one limit.
@@ -41,6 +55,7 @@ class LimitStatus:
         used: the number of calls in each window.
         learned: the lower limit learned from 429 responses, until a test has exceeded it.
         next_at: when the first waiting permit is due.
+        hold_up: what else keeps the calls of this limit waiting.
     """
 
     name: str
@@ -54,6 +69,7 @@ class LimitStatus:
     next_at: datetime | None
     learned: Learned | None
     explanation: str
+    hold_up: HoldUp | None = None
 
 
 @dataclass(frozen=True)
@@ -63,18 +79,23 @@ class WaitingJob:
     Args:
         limit: the name of a rate limit, ``admission`` (fair queue or budget), ``twin`` (a duplicate job) or ``retry``.
         at: when the job is next due.
+        cause: a `HoldUp`, or else `limit`.
     """
 
     job_id: UUID
     limit: str
     at: datetime | None
     why: str
+    cause: str
 
 
-def list_waiting_jobs(limit: int, reach: Reach = EVERYTHING) -> list[WaitingJob]:
+def list_waiting_jobs(limit: int, reach: Reach = EVERYTHING, statuses: Sequence[LimitStatus] = ()) -> list[WaitingJob]:
     """List up to `limit` waiting jobs: first those waiting for a permit, then for admission, then for a duplicate or a
-    retry.
+    retry. `statuses`, from `list_limits`, give their causes.
     """
+    causes = {status.name: status.hold_up for status in statuses}
+    stoppages = (HoldUp.KEY_REJECTED, HoldUp.OUTAGE)
+    stoppage = next((causes[name] for name in ("upload", "parse") if causes.get(name) in stoppages), None)
     names = {NAMES[name]: name for name in _GROUPS}
     permits: Any = Permit.select(Permit.job_id, Permit.group, Permit.at, Permit.why).join(
         Job, on=(Permit.job_id == Job.job_id)
@@ -86,15 +107,17 @@ def list_waiting_jobs(limit: int, reach: Reach = EVERYTHING) -> list[WaitingJob]
     others = Job.select().where(has_reason, Job.job_id.not_in(with_permit)).order_by(Job.due_at)
     permits, jobs, others = (within(query, reach) for query in (permits, jobs, others))
     with reading():
-        found = [WaitingJob(job_id, names[group], at, why) for job_id, group, at, why in permits.limit(limit).tuples()]
-        found += [
-            WaitingJob(job.job_id, ADMISSION, job.due_at, job.message or NEXT_PASS)
-            for job in jobs.limit(max(0, limit - len(found)))
-        ]
-        found += [
-            WaitingJob(job.job_id, "retry" if job.leader_job_id is None else "twin", job.due_at, str(job.message))
-            for job in others.limit(max(0, limit - len(found)))
-        ]
+        found = []
+        for job_id, group, at, why in permits.limit(limit).tuples():
+            name = names[group]
+            found.append(WaitingJob(job_id, name, at, why, causes.get(name) or name))
+        for job in jobs.limit(limit - len(found)):
+            cause: str = HoldUp.CREDITS if job.waits_for == ACCOUNT else ADMISSION
+            found.append(WaitingJob(job.job_id, ADMISSION, job.due_at, job.message or NEXT_PASS, cause))
+        for job in others.limit(limit - len(found)):
+            name = "retry" if job.leader_job_id is None else "twin"
+            cause = stoppage if stoppage and job.state == JobState.RESERVED else name
+            found.append(WaitingJob(job.job_id, name, job.due_at, str(job.message), cause))
         return found
 
 
@@ -134,7 +157,22 @@ def _group_status(
         None if first is None else first.at,
         learned,
         _explain(row, windows, learned, first, now),
+        _hold_up(group, row, account, now),
     )
+
+
+def _hold_up(group: EndpointGroup, row: RateLimitState, account: Account, now: datetime) -> HoldUp | None:
+    breaker = load_breaker(row)
+    if breaker.is_open:
+        return HoldUp.KEY_REJECTED if breaker.is_key_rejected else HoldUp.OUTAGE
+    if row.paused_until is not None and row.paused_until > now:
+        return HoldUp.PROVIDER_PAUSE
+    if any(_count_calls(rate, None, now) >= rate.count for rate in account.shared_windows(now)):
+        return HoldUp.HOURLY
+    in_flight = account.limits.in_flight
+    if group is EndpointGroup.CREATE and in_flight is not None and attempts_in_flight(now) >= in_flight:
+        return HoldUp.IN_FLIGHT
+    return None
 
 
 def _lower_limit(learned: Learned, windows: Sequence[Rate]) -> Learned | None:

@@ -48,6 +48,7 @@ from parsegate.cli.formatting import format_age, mode_name
 from parsegate.cli.quote_notes import read_rate
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
 from parsegate.doctor.findings import Finding, run_check
+from parsegate.doctor.outage_checks import check_outage
 from parsegate.doctor.postgresql_checks import check_postgresql
 from parsegate.doctor.store_checks import check_store
 from parsegate.egress.address_guard import check_url
@@ -110,6 +111,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
             "documents", _check_overdue_jobs, "start 'parsegate clock' and 'parsegate worker', or 'parsegate up'"
         )
         yield from _check_credits(mode.mode)
+        yield from check_outage(mode.mode)
         yield from _check_receivers(settings)
         are_alerts_failing = _are_alerts_failing(settings)
         close_connection()

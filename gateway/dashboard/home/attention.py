@@ -24,6 +24,7 @@ from models.admin.gauges import overdue_s
 from models.admin.rejected_webhooks import count_recent_rejections
 from models.admin.runtime_settings import read_flags
 from models.admin.tokens import list_expiring
+from models.jobs.fallbacks import count_fallbacks
 from models.jobs.unresolved import (
     count_deferred,
     count_unresolved,
@@ -69,6 +70,7 @@ def attention_items(
         *_provider_items(mode, formatter),
         *_budget_items(today, mode.mode),
         *_job_items(viewer, formatter),
+        *_fallback_items(viewer, formatter),
         *_billing_items(today),
         *_receiver_items(viewer),
         *_token_items(viewer, formatter),
@@ -105,7 +107,10 @@ def _provider_items(mode: ModeResponse, formatter: Formatter) -> Iterator[Item]:
         title = "The LlamaParse account is out of credits"
         yield Item("credits", title, detail, "View status", url(SERVICE_PATH), is_urgent=True)
     stopped = [words(each.endpoint, "endpoint") for each in mode.endpoints if each.state is not BreakerState.CLOSED]
-    if stopped:
+    if any(each.is_key_rejected for each in mode.endpoints):
+        detail = "Nothing is sent until Parsegate is restarted with a valid key."
+        yield Item("provider", "LlamaParse rejected the API key", detail, "See why", url(SERVICE_PATH), is_urgent=True)
+    elif stopped:
         detail = f"Paused until a test call succeeds: {', '.join(stopped).lower()}."
         yield Item("provider", "Calls to LlamaParse are failing", detail, "See why", url(SERVICE_PATH), is_urgent=True)
 
@@ -163,6 +168,13 @@ def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
         detail = f"Submitted in the last {FAILURE_DAYS} days, and not retried."
         link = url(JOBS_PATH, state=UNRESOLVED, since=first_day.name)
         yield Item("failed", f"{_jobs(failed)} failed", detail, "Review jobs", link)
+
+
+def _fallback_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
+    if count := count_fallbacks(viewer.reach, formatter.now, MAX_COUNT + 1):
+        detail = "The local parser stood in for LlamaParse."
+        link = f"{url(SERVICE_PATH)}#fallbacks"
+        yield Item("fallbacks", f"{_jobs(count)} got a fallback result", detail, "Redo them", link)
 
 
 def _jobs(count: int) -> str:

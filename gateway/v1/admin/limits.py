@@ -120,6 +120,10 @@ class WaitingJobResponse(ResponseModel):
     limit: str
     at: Time | None
     why: str
+    cause: str = Field(
+        description="What it waits for: `outage`, `key_rejected`, `provider_pause`, `credits`, `hourly`, `in_flight`, "
+        "or else its `limit`."
+    )
 
 
 class LimitsResponse(ResponseModel):
@@ -182,7 +186,7 @@ class LimitsResource(Resource):
 
     def _list_limits(self, bearer: Bearer, max_waiting: int) -> LimitsResponse:
         views = list_limits(self._limiter.limits, server_now())
-        waiting = list_waiting_jobs(max_waiting, bearer.reach)
+        waiting = list_waiting_jobs(max_waiting, bearer.reach, views)
         values = {view.name: _effective_value(view) for view in views}
         return LimitsResponse(
             parse=values["parse"],

@@ -73,6 +73,7 @@ class ProviderEndpointResponse(ResponseModel):
     state: BreakerState
     since: Time | None
     why: str | None
+    is_key_rejected: bool = Field(description="True if calls are stopped because the API key was rejected.")
     next_try_at: Time | None
 
     @classmethod
@@ -83,6 +84,7 @@ class ProviderEndpointResponse(ResponseModel):
             state=view.state,
             since=breaker.opened_at,
             why=breaker.why or None,
+            is_key_rejected=breaker.is_key_rejected,
             next_try_at=breaker.probe_at,
         )
 

@@ -159,7 +159,8 @@ def _print_mode(response: Mapping[str, Any], as_json: bool) -> None:
     for endpoint in response["endpoints"]:
         if endpoint["state"] != "closed":
             since, retry_at = _format_time(endpoint["since"]), _format_time(endpoint["next_try_at"])
-            reason = sentence(endpoint["why"])
+            problem = "The API key was rejected" if endpoint["is_key_rejected"] else "LlamaParse is unavailable"
+            reason = sentence(f"{problem}: {endpoint['why']}")
             click.echo(
                 f"{endpoint['endpoint']}: circuit breaker open since {since}: {reason} Next attempt at {retry_at}."
             )

@@ -60,7 +60,7 @@ def _print_waiting(jobs: Sequence[Mapping[str, Any]]) -> None:
     rows = [
         {
             "waiting job": job["job_id"],
-            "limit": job["limit"],
+            "waits for": job["cause"],
             "next attempt": "-" if job["at"] is None else format_time(job["at"]),
             "reason": job["why"],
         }

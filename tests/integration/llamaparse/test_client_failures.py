@@ -208,7 +208,7 @@ def test_invalid_response_is_in_doubt_only_for_billable_calls(ask: Ask, paid: bo
     error = error_of(ask, answering(answer))
     assert type(error) is (ProviderResponseLost if paid else InvalidResponse)
     if HTML in answer:
-        assert HTML.decode() in str(error)
+        assert "(Bad gateway)" in str(error)
 
 
 def test_delete_file_requires_a_success_status() -> None:
@@ -241,7 +241,7 @@ def test_error_names_an_unknown_job_status() -> None:
 def test_proxy_error_page_is_quoted_and_truncated(ask: Ask, paid: bool, status: int) -> None:
     error = error_of(ask, answering(reply(status, HTML + b"x" * 500, "text/html")))
     assert type(error) is (ProviderResponseLost if paid else ProviderUnavailable)
-    assert HTML.decode() in str(error)
+    assert "(Bad gateway)" in str(error)
     assert len(str(error)) < 300
 
 

@@ -78,7 +78,7 @@ def test_status_maps_to_error_by_origin_and_billability(
     assert type(error_for(status, HTML)) is proxy_free
     assert type(error_for(status, HTML, paid=True)) is proxy_paid
     for by_proxy in (error_for(status, HTML), error_for(status, HTML, paid=True)):
-        assert "<h1>Sorry</h1>" in str(by_proxy)
+        assert "(Sorry)" in str(by_proxy)
         assert str(status) in str(by_proxy)
 
 
@@ -122,9 +122,16 @@ def test_the_correlation_id_survives_a_long_detail() -> None:
 
 
 def test_evidence_is_200_characters_of_one_line() -> None:
-    error = error_for(404, b"<p>\n" + b"y" * 1000)
+    error = error_for(404, b"Not\n" + b"y" * 1000)
     assert isinstance(error, InvalidResponse)
-    assert error.evidence == "<p> " + "y" * 196
+    assert error.evidence == "Not " + "y" * 196
+
+
+@pytest.mark.parametrize("status", [302, 401, 402, 403, 404, 429, 502])
+def test_an_html_page_is_named_by_its_title_and_never_quoted(status: int) -> None:
+    page = b"<!DOCTYPE html>\n<HTML><head><title>Q&amp;A is down</title><style>p {}</style></head></HTML>"
+    message = str(error_for(status, page))
+    assert ("Q&A is down" in message, "<" in message) == (True, False)
 
 
 @pytest.mark.parametrize("status", [400, 401, 404, 422, 429, 500])

@@ -1,0 +1,116 @@
+"""What the dashboard, the API and the commands say during and after an outage, with real processes."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+import httpx
+import pytest
+from playwright.sync_api import expect
+
+from tests.support.browser_cases import WIDE
+from tests.support.provider.simulator_control import make_pdf
+from tests.support.system.processes import Program
+from tests.support.waiting import until
+
+
+@dataclass
+class Site:
+    folder: Path
+    settings: dict
+    http: httpx.Client
+    token: str
+
+    def faults(self, rates):
+        httpx.put(f"{self.settings['LLAMA_CLOUD_BASE_URL']}/_sim/faults", json=rates).raise_for_status()
+
+    def submit(self, name, **fields):
+        content = make_pdf(self.folder / name, [f"The text of {name}."]).read_bytes()
+        self.http.post("/v1/documents", files={"file": (name, content)}, data=fields).raise_for_status()
+
+    def command(self, *arguments):
+        with Program(*arguments, folder=self.folder, environment=self.settings) as program:
+            program.wait()
+            return program.output
+
+    def causes(self):
+        return [job["cause"] for job in self.http.get("/v1/limits").json()["waiting"]]
+
+    def count_completed(self):
+        return len(self.http.get("/v1/documents", params={"state": "completed"}).json()["items"])
+
+
+@pytest.fixture
+def site(tmp_path):
+    with Program("simulator", "--port", "0", "--latency", "0.1", folder=tmp_path) as simulator:
+        settings = {
+            "LLAMA_CLOUD_BASE_URL": simulator.ready_url(),
+            "LLAMA_CLOUD_API_KEY": "llx-test",
+            "PARSEGATE_DAILY_BUDGET_USD": "10",
+            "PARSEGATE_DATA_DIR": str(tmp_path / "data"),
+        }
+        with Program("up", "--port", "0", folder=tmp_path, environment=settings) as server:
+            address = server.ready_url()
+            token = (tmp_path / "data" / "admin-token").read_text().strip()
+            with httpx.Client(base_url=address, headers={"Authorization": f"Bearer {token}"}, timeout=60) as http:
+                yield Site(tmp_path, settings, http, token)
+
+
+@pytest.fixture(params=[WIDE], ids=["wide"])
+def page(browser, site, request):
+    with browser.new_context(viewport=request.param, base_url=str(site.http.base_url)) as context:
+        page = context.new_page()
+        page.goto("/dashboard")
+        page.get_by_label("Token").fill(site.token)
+        page.get_by_role("button", name="Log in").click()
+        page.wait_for_url("/dashboard")
+        yield page
+
+
+@pytest.mark.parametrize(
+    ("fault", "cause", "waits_for", "problem"),
+    [
+        ("html-error", "outage", "LlamaParse to recover", "LlamaParse is unavailable"),
+        ("unauthorized", "key_rejected", "A valid API key", "LlamaParse rejected the API key"),
+    ],
+)
+def test_status_names_what_stops_the_jobs(site, page, capture, fault, cause, waits_for, problem):
+    site.faults({fault: 1})
+    for number in range(5):
+        site.submit(f"{number}.pdf")
+    until(lambda: site.causes() == [cause] * 5)
+
+    page.goto("/dashboard/service")
+
+    expect(page.locator(".waiting")).to_contain_text(waits_for)
+    capture(page, "status")
+    doctor = site.command("doctor")
+    assert problem in " ".join(doctor.split())
+    shown = page.inner_text("main") + doctor + site.http.get("/v1/documents").text
+    assert [text for text in ("The limit on", "<html", "jobs are ahead") if text in shown] == []
+
+
+def test_fallback_results_are_counted_until_they_are_redone(site, page, capture):
+    site.faults({"html-error": 1})
+    site.http.put("/v1/mode", json={"mode": "hybrid"}).raise_for_status()
+    for number in range(3):
+        site.submit(f"{number}.pdf")
+    site.submit("own.pdf", keep_local="true")
+    until(lambda: site.count_completed() == 4, 60)
+    site.faults({"html-error": 0})
+    site.http.put("/v1/mode", json={"mode": "real"}).raise_for_status()
+    assert "3 documents" in site.command("doctor")
+
+    page.goto("/dashboard")
+    expect(page.get_by_text("3 jobs got a fallback result")).to_be_visible()
+    page.get_by_role("link", name="Redo them").click()
+    capture(page, "fallbacks")
+    page.locator("#fallbacks").get_by_role("link").first.click()
+    page.get_by_role("button", name="Parse with LlamaParse").click()
+    page.get_by_role("button", name="Retry and pay").click()
+    expect(page.locator(".notice[role=status]")).to_be_visible()
+
+    page.goto("/dashboard/service")
+    advice = page.locator("#fallbacks code").inner_text().split()[1:]
+    assert "Submitted 2 jobs" in site.command(*advice, "--yes")
+    until(lambda: site.count_completed() == 7)
+    expect(page.locator("#fallbacks")).to_have_count(0)

@@ -1,0 +1,89 @@
+"""A retry's review, with the simulator as the provider."""
+
+import pytest
+from playwright.sync_api import expect
+
+from domain.job.states import JobState
+from models.admin.tokens import TokenScope
+from models.jobs.records import get_job
+from models.tables import Job
+from tests.integration.conftest import simulator
+from tests.support.browser_cases import NARROW, WIDE
+from tests.support.gateway_harness import uuid_of
+from tests.support.provider.scenarios import advance
+from tests.support.provider.simulator_control import make_pdf
+from tests.support.serving_site import site_of
+
+__all__ = ["simulator"]
+
+
+@pytest.fixture
+def site(simulator, tmp_path):
+    with site_of(simulator, tmp_path) as running:
+        yield running
+
+
+@pytest.fixture(params=[WIDE, NARROW], ids=["wide", "narrow"])
+def page(browser, site, request):
+    with browser.new_context(viewport=request.param, base_url=site.gateway.url) as context:
+        page = context.new_page()
+        page.goto("/dashboard")
+        page.get_by_label("Token").fill(site.gateway.token(TokenScope.ADMIN))
+        page.get_by_role("button", name="Log in").click()
+        page.wait_for_url("/dashboard")
+        yield page
+
+
+def submit(site, name, **fields):
+    content = make_pdf(site.folder / name, [f"Page {page} of {name}." for page in range(3)]).read_bytes()
+    data = {"tier": "cost_effective", **fields}
+    response = site.http.post("/v1/documents", files={"file": (name, content)}, data=data)
+    return get_job(uuid_of(response.raise_for_status().json()["job_id"]))
+
+
+def test_a_retry_shows_its_price_first_and_is_made_once(site, page, capture):
+    job = site.world.cancel(submit(site, "a.pdf"))
+    page.goto(f"/dashboard/jobs/{job.job_id}")
+    expect(page.locator(".when")).to_contain_text("Cancelled Stopped by")
+
+    page.get_by_role("button", name="Retry").click()
+    expect(page.locator("#cost")).to_contain_text("9 credits. A document's cost doubles")
+    page.get_by_role("link", name="Agentic", exact=True).click()
+    expect(page.locator("#cost")).to_contain_text("30 credits")
+    capture(page, "retry")
+    assert Job.select().count() == 1
+    page.get_by_role("button", name="Retry and pay").click()
+    expect(page.locator(".notice[role=status]")).to_contain_text("resubmitted")
+    assert site.world.run_until(Job.get(Job.redoes == job.job_id)).cost == 30_000
+
+    page.goto(f"/dashboard/jobs/{job.job_id}/retry")
+    expect(page.locator(".warning[role=status]")).to_contain_text("already retried")
+    assert Job.select().count() == 2
+
+
+def test_the_review_of_many_jobs_prices_only_those_that_are_uploaded(site, page, capture):
+    site.world.cancel(submit(site, "paid.pdf"))
+    site.world.cancel(submit(site, "secret.pdf", keep_local="true"))
+    page.goto("/dashboard/jobs")
+    page.get_by_label("Select all").check()
+    page.get_by_role("button", name="Retry selected").click()
+
+    expect(page.locator("#cost")).to_contain_text(" 9 credits.")
+    expect(page.get_by_role("row").filter(has_text="paid.pdf")).to_contain_text("Will be uploaded")
+    expect(page.get_by_role("row").filter(has_text="secret.pdf")).to_contain_text("Stays local")
+    capture(page, "retry-many")
+
+
+def test_a_retry_straight_after_a_cancellation_says_when_to_try_again(site, page, capture):
+    site.world.faults(job_stuck=1)
+    job = site.world.run_until(submit(site, "a.pdf"), JobState.PARSING)
+    page.goto(f"/dashboard/jobs/{job.job_id}")
+    page.get_by_role("button", name="Cancel job").click()
+    page.get_by_role("button", name="Retry").click()
+    expect(page.get_by_role("alert")).to_contain_text("billed twice")
+    capture(page, "retry-too-soon")
+
+    advance(site.world, 6, seconds=5)
+    page.get_by_role("link", name="Check again").click()
+
+    expect(page.locator("#cost")).to_contain_text("9 credits")
