@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import click
 
+from domain.ids import NO_USER
 from domain.spreadsheet_cells import name_cell
 from parsegate.cli.connection import call, connect
 from parsegate.cli.data_choice import reads_money
@@ -97,7 +98,7 @@ def _print_table(files: Sequence[SentFile]) -> None:
 def _cells(file: SentFile, *, is_short: bool) -> dict[str, str]:
     from parsegate.cli.tables import SHORT_ID_CHARS, format_time, printable
 
-    user = file["user_name"] or file["user_id"]
+    user = "-" if file["user_id"] == str(NO_USER) else file["user_name"] or file["user_id"]
     sha256 = file["sha256"] or "-"
     cells = {
         "time": format_time(file["sent_at"]) + ("" if file["confirmed"] else "?"),
