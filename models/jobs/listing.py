@@ -20,7 +20,7 @@ from models.db.database import is_postgres, reading, without_plan_cache
 from models.db.rows import fields_of
 from models.jobs.budget_waits import is_waiting_for
 from models.jobs.visibility import within
-from models.tables import Document, Job
+from models.tables import Document, Job, SentFile
 
 NEWEST_JOBS: Final = 5_000
 """How many jobs a search by name on SQLite checks one by one."""
@@ -37,6 +37,7 @@ class JobFilter:
         id_prefix: the first hex digits of the job id.
         latest: whether to leave out jobs that a retry or re-parse has replaced.
         waits_for: the budget that the jobs wait for.
+        is_sent: whether any job of the document has begun an upload. A retry may use an earlier job's.
     """
 
     reach: Reach = EVERYTHING
@@ -51,6 +52,7 @@ class JobFilter:
     id_prefix: str | None = None
     latest: bool = False
     waits_for: BudgetKey | None = None
+    is_sent: bool | None = None
 
 
 @dataclass(frozen=True)
@@ -107,6 +109,13 @@ def find_by_id_prefix(prefix: str, reach: Reach) -> Sequence[Job]:
         return [job for job in matches if reach.covers(job.tenant, job.document.user_id)]
 
 
+def uploads_of(document_id: Any) -> Any:
+    """Select the uploads of a document's jobs, except those of a trial that an earlier release left in live data."""
+    sender: Any = Job.alias()
+    query = sender.select(sender.job_id).join(SentFile, on=(SentFile.job == sender.job_id))
+    return query.where(sender.document == document_id, ~sender.simulated)
+
+
 def _is_latest() -> Any:
     later: Any = Job.alias()
     return ~fn.EXISTS(
@@ -130,11 +139,20 @@ def _conditions(filters: JobFilter) -> list[Any]:
         conditions.append(Job.batch_id == filters.batch_id)
     if filters.waits_for is not None:
         conditions.append(is_waiting_for(filters.waits_for))
-    if filters.since is not None:
-        conditions.append(Job.created_at >= filters.since)
-    if filters.until is not None:
-        conditions.append(Job.created_at <= filters.until)
+    if filters.is_sent is not None:
+        is_sent = fn.EXISTS(uploads_of(Job.document))
+        conditions.append(is_sent if filters.is_sent else ~is_sent)
+    conditions += _within_period(filters.since, filters.until)
     return [*conditions, _is_latest()] if filters.latest else conditions
+
+
+def _within_period(since: datetime | None, until: datetime | None) -> list[Any]:
+    conditions = []
+    if since is not None:
+        conditions.append(Job.created_at >= since)
+    if until is not None:
+        conditions.append(Job.created_at <= until)
+    return conditions
 
 
 def _is_of_document(given: CallerId) -> Any:

@@ -18,7 +18,7 @@ from peewee import JOIN, fn
 from domain.ids import CallerId
 from domain.reach import EVERYTHING, Reach
 from models.db.database import reading, without_plan_cache
-from models.jobs.listing import JobCursor
+from models.jobs.listing import JobCursor, uploads_of
 from models.jobs.visibility import within
 from models.storage.erasures import Removal, remaining_at_provider
 from models.tables import Attempt, Document, ErasedItem, Erasure, Job, SentFile
@@ -127,7 +127,7 @@ def _copy_of_deleted(row: Any) -> ProviderCopy:
 def was_document_sent(document_id: UUID) -> bool:
     """True if any job of a document has begun an upload."""
     with reading():
-        return bool(SentFile.select().join(Job).where(Job.document == document_id).exists())
+        return bool(uploads_of(document_id).exists())
 
 
 def record_orphan_upload(job_id: UUID, sha256: str | None, at: datetime) -> None:

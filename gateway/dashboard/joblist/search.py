@@ -16,7 +16,7 @@ from gateway.dashboard.money import Formatter, Viewer
 from models.jobs.listing import JobFilter
 from models.jobs.unresolved import UNSUCCESSFUL
 
-PARAMETERS: Final = ("q", "budget", "state", "tenant", "since", "until")
+PARAMETERS: Final = ("q", "budget", "state", "sent", "tenant", "since", "until")
 FAILED_OR_REJECTED: Final = "unsuccessful"
 """In place of a state: the jobs of the Failed tab."""
 UNRESOLVED: Final = "unresolved"
@@ -28,6 +28,8 @@ def job_filter(search: Mapping[str, str], viewer: Viewer, formatter: Formatter) 
     checks = FieldChecks()
     with checks.field("state"):
         states = _states(search["state"])
+    with checks.field("sent"):
+        is_sent = _is_sent(search["sent"])
     with checks.field("since"):
         since = _bound(search, "since", formatter)
     with checks.field("until"):
@@ -41,6 +43,7 @@ def job_filter(search: Mapping[str, str], viewer: Viewer, formatter: Formatter) 
         reach=viewer.reach.narrowed_to(search["tenant"] or None),
         states=states,
         latest=search["state"] == UNRESOLVED,
+        is_sent=is_sent,
         text=search["q"] or None,
         waits_for=budget,
         since=since,
@@ -56,6 +59,13 @@ def _states(text: str) -> Sequence[JobState] | None:
     if state and state not in names:
         raise RequestRejected(f"Unknown state {state[:40]!r}. Use one of {', '.join(names)}.")
     return [JobState(state)] if state else None
+
+
+def _is_sent(text: str) -> bool | None:
+    choices = {"": None, "yes": True, "no": False}
+    if text not in choices:
+        raise RequestRejected("Choose yes or no.")
+    return choices[text]
 
 
 def _bound(search: Mapping[str, str], name: str, formatter: Formatter) -> datetime | None:

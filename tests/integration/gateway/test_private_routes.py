@@ -56,7 +56,7 @@ REPORTS = {
     "/api/v2/parse": [""],
     "/dashboard": ["", "by=user", "by=tenant"],
     "/dashboard/money": [""],
-    "/dashboard/jobs": ["", "q=.pdf", "state=unresolved", "tenant=globex"],
+    "/dashboard/jobs": ["", "q=.pdf", "state=unresolved", "sent=yes", "tenant=globex"],
     "/dashboard/upload": [""],
     "/dashboard/overview": ["", "by=user", "by=token", "tenant=globex", "csv=user"],
     "/dashboard/budgets": [""],

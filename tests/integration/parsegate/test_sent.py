@@ -20,6 +20,7 @@ from models.jobs.records import get_job
 from models.migrations import migrate, newest, steps
 from models.tables import Job
 from parsegate.cli import cli
+from tests.support.dashboard import dashboard_page, shown
 from tests.support.database import KINDS
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.serving_site import site_of
@@ -107,6 +108,16 @@ def test_deleting_a_file_that_never_left_waits_for_no_provider(site):
     assert "provider" not in run(site, "jobs", "erasure", str(job.job_id))
     site.world.drain()
     assert site.http.get(f"/v1/documents/{job.job_id}/erasure").json()["waits_for"] is None
+
+
+def test_the_dashboard_tells_sent_documents_from_others(site):
+    paid, _ = parse(site, "paid.pdf")
+    local, _ = parse(site, "local.pdf", mode="local")
+
+    assert shown(dashboard_page(site.gateway, "jobs?sent=yes")) == [str(paid.job_id)]
+    assert shown(dashboard_page(site.gateway, "jobs?sent=no")) == [str(local.job_id)]
+    assert "The copy at LlamaParse" in dashboard_page(site.gateway, f"jobs/{paid.job_id}/delete")
+    assert "The copy at LlamaParse" not in dashboard_page(site.gateway, f"jobs/{local.job_id}/delete")
 
 
 def test_a_repeated_upload_keeps_one_row_and_is_found_in_both_periods(site):
