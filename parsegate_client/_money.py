@@ -10,7 +10,7 @@ from typing import Any
 from parsegate_client._connection import Connection
 from parsegate_client._jobs import query
 from parsegate_client._steps import Operation, blocking
-from parsegate_client._uploads import Source, form_fields, is_url, json_fields, name_of, open_source
+from parsegate_client._uploads import Source, form_fields, is_url, json_fields, name_of, open_source, part_name
 from parsegate_client.records import Budget, FileQuote, Quote, Usage, UsageRow
 
 
@@ -27,7 +27,9 @@ def quote(
             fields = dict(fields)
             filename = fields.pop("filename", None)
             files = yield from blocking(
-                lambda: [("file", (filename or name_of(each), open_source(each, opened))) for each in sources]
+                lambda: [
+                    ("file", (part_name(filename or name_of(each)), open_source(each, opened))) for each in sources
+                ]
             )
             body = {"files": files, "data": form_fields(fields)}
         return (yield from connection.json("POST", "/v1/quote", _decode_quote, repeatable=True, **body))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import io
 import json
 import os
@@ -47,6 +48,13 @@ def name_of(source: object) -> str:
         return "document"
     # A name on disk need not be valid UTF-8.
     return os.fsencode(PurePath(name).name).decode(errors="replace") or "document"
+
+
+def part_name(filename: str) -> str:
+    """Return a name for a form part's header. There ``%22`` means a quote, except in an encoded word (RFC 2047)."""
+    if "%" not in filename:
+        return filename
+    return f"=?utf-8?b?{base64.b64encode(filename.encode()).decode()}?="
 
 
 def open_source(source: Any, opened: ExitStack) -> IO[bytes]:

@@ -214,6 +214,10 @@ class Submission(BaseModel):
         earlier = self.model_copy(update={"tags": self._earlier_tags or self.tags})
         if fingerprint == earlier.fingerprint(content_sha256):
             return True
+        # Releases up to 0.13 kept the escape with which a form sends a quote in a name.
+        escaped_name = self.filename and self.filename.replace('"', "%22")
+        if fingerprint == earlier.model_copy(update={"filename": escaped_name}).fingerprint(content_sha256):
+            return True
         # Release 0.1 removed special spaces and joiners from an upload's name before it took the fingerprint.
         name = self.filename and safe_filename("".join(filter(str.isprintable, self.filename)))
         return fingerprint == earlier.model_copy(update={"filename": name}).fingerprint(content_sha256)

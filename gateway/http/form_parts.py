@@ -26,6 +26,9 @@ from gateway.http.bodies import parse_json
 MAX_FIELD_BYTES: Final = 64 * 1024
 _END_OF_HEADERS: Final = b"\r\n\r\n"
 _IDENTITY_ENCODING: Final = re.compile(rb"(?im)^content-transfer-encoding:[ \t]*(?:7bit|8bit|binary)[ \t]*(?:\r\n|\Z)")
+_PLAIN_NAME: Final = re.compile(rb'(?i)(;[ \t]*filename=")((?:[^"\\\r\n]|\\.)*+)"')
+_NOT_FORM_ESCAPED: Final = re.compile(rb'"|%(?!22)[2-9A-Fa-f][0-9A-Fa-f]')
+"""A quote or an escape as in a URL, such as ``%20``. In a name that has one, ``%22`` is not the sender's escape."""
 _JSON_TYPE: Final = re.compile(r"(?i)\s*(?:application|text)/(?:[\w.-]+\+)?json\s*(?:;|$)")
 
 
@@ -106,7 +109,10 @@ def file_name(part: BodyPart) -> str | None:
 
 
 class _HeaderRewriter(BufferedReader):
-    """Gives the parser each part's headers in UTF-8, and without a transfer encoding that changes nothing."""
+    """Gives the parser each part's headers in UTF-8, with the quotes of a file name restored.
+
+    A transfer encoding that changes nothing is left out.
+    """
 
     charset: str | None = None
 
@@ -116,4 +122,12 @@ class _HeaderRewriter(BufferedReader):
             return data
         with suppress(UnicodeDecodeError):  # The parser objects only if it needs that header.
             data = decode_text(data, self.charset).encode()
-        return _IDENTITY_ENCODING.sub(b"", data)
+        return _IDENTITY_ENCODING.sub(b"", _PLAIN_NAME.sub(_restore_quotes, data))
+
+
+def _restore_quotes(parameter: re.Match[bytes]) -> bytes:
+    """Undo the HTML standard's ``%22`` for a quote, which browsers, curl and httpx send. They do not escape ``%``."""
+    start, name = parameter.groups()
+    if _NOT_FORM_ESCAPED.search(name):
+        return parameter[0]
+    return start + name.replace(b"%22", rb"\"") + b'"'

@@ -46,6 +46,13 @@
       input.setCustomValidity(names.length > input.dataset.max ? `Choose at most ${input.dataset.max} files at a time.` : "");
     };
     input.addEventListener("change", () => describe());
+    // A browser sends a quote in a name as %22, and % as it is. An encoded word (RFC 2047) tells the two apart.
+    const encoded = (name) => `=?utf-8?b?${btoa(String.fromCharCode(...new TextEncoder().encode(name)))}?=`;
+    input.form.addEventListener("formdata", ({ formData }) => {
+      if (![...input.files].some((file) => file.name.includes("%"))) return;
+      formData.delete(input.name);
+      for (const file of input.files) formData.append(input.name, file, encoded(file.name));
+    });
     document.addEventListener("dragover", (event) => {
       if (!hasFiles(event)) return;
       event.preventDefault();

@@ -171,9 +171,11 @@ def _quote(client: Client, files: Sequence[Path], fields: Mapping[str, Any]) -> 
 
 def file_part(path: Path, stack: ExitStack) -> tuple[str, tuple[str, BinaryIO]]:
     """Open a file, until `stack` closes, as a part of a multipart form."""
+    from parsegate_client._uploads import part_name
+
     try:
         # A name on disk need not be valid UTF-8.
-        return "file", (click.format_filename(path.name), stack.enter_context(path.open("rb")))
+        return "file", (part_name(click.format_filename(path.name)), stack.enter_context(path.open("rb")))
     except OSError as error:
         from parsegate.cli.tables import printable
 

@@ -41,6 +41,7 @@ from parsegate.cli.quote_notes import credit_notes, files_over_budget, rate_note
 from parsegate.cli.savings.files import describe_too_large
 from parsegate.cli.submission_options import form_fields, without_page_selection
 from parsegate_client import APIError, Client, ConnectionFailed
+from parsegate_client._uploads import part_name
 from parsegate_local.estimates.upper_bounds import SPREADSHEET_SUFFIXES
 from parsegate_local.file_types.file_kind import file_suffix
 from parsegate_local.file_types.size_limit import size_refusal
@@ -379,7 +380,7 @@ def _quote_local_pages(client: Client, item: Input, page_ranges: Mapping[str, An
     options = {"page_ranges": page_ranges} if page_ranges else {}
     fields = {"routing": "auto", "options": options}
     with open(item.location, "rb") as file:
-        files = {"file": (item.filename, file)}
+        files = {"file": (part_name(item.filename), file)}
         response = client.request("POST", "/v1/quote", files=files, data=form_fields(fields), timeout=UPLOAD_TIMEOUT_S)
     [quote] = response.json()["files"]
     return PageSet.parse(quote.get("easy_page_ranges"))
@@ -415,7 +416,8 @@ def _quote_files(client: Client, batch: Sequence[Task], fields: Mapping[str, Any
     try:
         with contextlib.ExitStack() as stack:
             files = [
-                ("file", (task.input.filename, stack.enter_context(open(task.input.location, "rb")))) for task in batch
+                ("file", (part_name(task.input.filename), stack.enter_context(open(task.input.location, "rb"))))
+                for task in batch
             ]
             data = form_fields(fields)
             response = client.request("POST", "/v1/quote", files=files, data=data, timeout=UPLOAD_TIMEOUT_S)

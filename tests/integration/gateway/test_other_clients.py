@@ -398,3 +398,28 @@ def test_a_route_does_not_run_with_a_chunked_body_that_was_cut(tmp_path, offer, 
 @pytest.mark.parametrize(("sent", "meant"), [("1", True), ("0", False)])
 def test_a_form_may_send_a_boolean_as_a_digit(sent, meant):
     assert form_values({"split": [sent]})["split"] is meant
+
+
+@pytest.mark.parametrize(
+    ("headers", "name"),
+    [
+        (named(b"He said %22yes%22; 5%.pdf"), 'He said "yes"; 5%.pdf'),
+        (named(b"%22Pr\xc3\xbcfung%22"), '"Prüfung"'),
+        (named(rb"He said \"100%22\".pdf"), 'He said "100%22".pdf'),
+        (named(b"saved%20as%20%22a%22.pdf"), "saved%20as%20%22a%22.pdf"),
+        (named(b"=?utf-8?b?YSUyMi5wZGY=?="), "a%22.pdf"),
+        (UNNAMED.rstrip() + b"; filename*=UTF-8''a%2522.pdf\r\n", "a%22.pdf"),
+    ],
+)
+def test_quote_in_a_file_name_is_restored_and_a_real_percent_sign_stays(gateway, headers, name):
+    assert post(gateway, form((headers, PDF))).status_code == 202
+    assert Document.get().filename == name
+
+
+def test_upload_that_was_stored_with_an_escaped_quote_can_be_repeated(gateway):
+    def upload(**fields):
+        files = {"file": ('"a".pdf', PDF)}
+        return gateway.client().post("/v1/documents", files=files, data={"document_id": "a", **fields})
+
+    stored = upload(filename="%22a%22.pdf")
+    assert upload().json()["job_id"] == stored.json()["job_id"]

@@ -195,3 +195,10 @@ def test_usage_reports_what_reuse_saved(site):
     report = json.loads(run(site, "usage", "--json").stdout)
     assert (report["credits"], report["saved_credits"]) == (30, 30)
     assert "credits saved" in run(site, "usage").stdout
+
+
+@pytest.mark.parametrize("name", ['He said "yes".pdf', "100%22.pdf"])
+def test_submit_and_quote_keep_a_name_with_a_quote_or_its_escape(site, name):
+    submit(site, name=name)
+    quote = json.loads(run(site, "quote", str(site.folder / name), "--json").stdout)
+    assert (Job.get().document.filename, quote["files"][0]["filename"]) == (name, name)
