@@ -24,6 +24,7 @@ from gateway.dashboard.job.routes import job_routes
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.bulk import BulkAction
 from gateway.dashboard.joblist.page import JobsPage, UploadPage, search_limit
+from gateway.dashboard.login_redirect import MISSED_MESSAGES, safe_next_path
 from gateway.dashboard.money import BUDGETS_PATH
 from gateway.dashboard.money_pages import BudgetsPage
 from gateway.dashboard.overview import OverviewPage
@@ -36,7 +37,6 @@ from gateway.dashboard.session import (
     Sessions,
     current_session,
     read_form,
-    safe_next_path,
 )
 from gateway.dashboard.static import StaticFile
 from gateway.dependencies import Dependencies
@@ -116,7 +116,7 @@ class LogIn(Resource, public=True):
         if bearer is not None:
             redirect(resp, next_path)
         else:
-            send_html(resp, _render_login(next_path))
+            send_html(resp, _render_login(next_path, missed=MISSED_MESSAGES.get(single_param(req, "missed") or "")))
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Open a session for a valid token. The response does not say why a token is invalid."""
@@ -170,5 +170,5 @@ class LogOut(Resource):
         end_session(session.session_id, kept_until=now + ENDED_SESSION_KEPT_FOR, now=now)
 
 
-def _render_login(next_path: str, form_error: str | None = None) -> str:
-    return render("login.html", wanted=next_path, fault=form_error)
+def _render_login(next_path: str, form_error: str | None = None, *, missed: str | None = None) -> str:
+    return render("login.html", wanted=next_path, fault=form_error, missed=missed)

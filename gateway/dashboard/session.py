@@ -8,7 +8,6 @@ The token is looked up on every request, so revoking it ends its sessions. So is
 from __future__ import annotations
 
 import hmac
-import re
 import secrets
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -30,7 +29,7 @@ from domain.wire.strict_json import check_text
 from gateway.http.bodies import media_type, read_body
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
-from gateway.http.urls import public_origin, route_path, url
+from gateway.http.urls import public_origin, url
 from models.admin.tokens import Bearer
 
 COOKIE: Final = "parsegate_session"
@@ -43,14 +42,12 @@ EPOCH: Final = datetime.fromtimestamp(0, UTC)
 PURPOSE: Final = "parsegate-dashboard-session"
 FORM_KEY: Final = "form_key"
 """The form field that carries the session's CSRF token."""
-FOREIGN_FORM_MESSAGE: Final = "This form belongs to another session. Reload the page and try again."
+FOREIGN_FORM_MESSAGE: Final = "This form belongs to another session, so nothing was done. Reload the page and retry."
 MAX_COOKIE_CHARS: Final = 1000
 MAX_FORM_BYTES: Final = 16 * 1024
 MAX_FIELDS: Final = 10
 SHORT_FIELD_BYTES: Final = 64
 """A form with many fields, such as job ids, may have this many bytes for each."""
-_NEXT: Final = re.compile(r"/dashboard(/[\w/-]*)?(\?[\w=&-]*)?", re.ASCII)
-_NEVER_NEXT: Final = (LOGIN_PATH, "/dashboard/logout", "/dashboard/static")
 
 
 @dataclass(frozen=True)
@@ -173,28 +170,6 @@ def check_origin(req: falcon.asgi.Request) -> None:
     is_same_host = origin in {None, public_origin()} or str(origin).partition("://")[2] == header_text(req, "Host")
     if not is_same_host or fetch_site not in {None, "same-origin"} or (origin is None and fetch_site is None):
         raise Problem(403, "foreign_origin", "Cross-origin request rejected. Submit the form from the dashboard.")
-
-
-def login_redirect(req: falcon.asgi.Request) -> falcon.HTTPStatus:
-    """Return a redirect to the login page, which then leads back to the requested page."""
-    if header_text(req, "HX-Request") == "true":
-        location = (header_text(req, "HX-Current-URL") or "").partition("#")[0].partition("://")[2]
-        next_path = route_path(f"/{location.partition('/')[2]}")
-    else:
-        next_path = req.relative_uri if req.method == "GET" else HOME
-    next_path = safe_next_path(next_path)
-    location = url(LOGIN_PATH, next=None if next_path == HOME else next_path)
-    if header_text(req, "HX-Request") == "true":
-        return falcon.HTTPStatus(204, headers={"HX-Redirect": location})
-    return falcon.HTTPStatus(303, headers={"Location": location})
-
-
-def safe_next_path(next_path: str | None) -> str:
-    """Return the path if it is a dashboard page, else `HOME`. This prevents open redirects."""
-    is_page = next_path is not None and len(next_path) <= 500 and _NEXT.fullmatch(next_path)
-    if next_path is None or not is_page or next_path.startswith(_NEVER_NEXT):
-        return HOME
-    return next_path
 
 
 class FailedLogins:

@@ -16,7 +16,8 @@ import falcon.asgi
 
 from domain.clock import Clock
 from domain.settings import Rate
-from gateway.dashboard.session import LoginSession, Sessions, check_origin, login_redirect
+from gateway.dashboard.login_redirect import login_redirect
+from gateway.dashboard.session import LoginSession, Sessions, check_origin
 from gateway.http.local_requests import is_local_request
 from gateway.http.middleware import MAX_DRAINED_BYTES, ON_AUTHENTICATED, header_text, is_dashboard, route_of
 from gateway.http.problems import Problem

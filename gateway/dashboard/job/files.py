@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Generator
+from pathlib import PurePosixPath
 from uuid import UUID
 
 import falcon
@@ -12,16 +13,18 @@ from domain.errors import DocumentRefused, NotFound
 from domain.result.artifacts import BINARY
 from gateway.dashboard.frame import Page
 from gateway.dashboard.job.renderer import Renderer
+from gateway.dashboard.job.viewer import FORMATS
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.resource import requires
-from gateway.v1.results.artifact_stream import send_attachment
+from gateway.v1.results.artifact_stream import name_attachment, send_attachment
+from gateway.v1.results.resource import Result
 from models.admin.tokens import Bearer, TokenScope
 from models.storage.store import CHUNK_BYTES
-from models.tables import Document
+from models.tables import Document, Job
 from parsegate_local.file_types.file_kind import HEAD_BYTES, preview_kind
 
 
@@ -38,6 +41,18 @@ class JobOriginal(Page):
         with self._store.open_lazily(document.raw_path) as content:
             while chunk := content.read(CHUNK_BYTES):
                 yield chunk
+
+
+class JobResult(Result):
+    """``GET /dashboard/jobs/{job_id}/result``, as an attachment.
+
+    Its links have no ``download`` attribute, with which a browser would also save the login page as the result.
+    """
+
+    def _label(self, resp: falcon.asgi.Response, job: Job, format_name: str) -> None:
+        super()._label(resp, job, format_name)
+        _, suffix = FORMATS[format_name]
+        name_attachment(resp, PurePosixPath(job.document.filename).stem + suffix)
 
 
 class JobPreview(Page):

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from pathlib import PurePosixPath
 from typing import Any, Final
 from uuid import UUID
 
@@ -129,7 +128,6 @@ class JobPage(Page):
             "source": source,
             "drifts": job_drift_views(job.job_id, formatter),
             "seen": JobView.from_job(job, formatter, completeness_of(source), saving),
-            "stem": PurePosixPath(job.document.filename).stem,
             "has_user": job.document.user_id != NO_USER,
             "is_final": state in FINAL,
             "estimate": None if job.estimate is None else formatter.priced_for(job).amount(job.estimate),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from gateway.dashboard.job.delete import DeleteDocumentPage
-from gateway.dashboard.job.files import JobOriginal, JobPreview
+from gateway.dashboard.job.files import JobOriginal, JobPreview, JobResult
 from gateway.dashboard.job.page import CancelJobAction, JobPage
 from gateway.dashboard.job.renderer import Renderer
 from gateway.dashboard.job.retry import RetryJobPage
@@ -12,7 +12,6 @@ from gateway.dependencies import Dependencies
 from gateway.resource import Resource
 from gateway.v1.documents.retry_quote import RetryQuotes
 from gateway.v1.results.artifacts import ArtifactContent
-from gateway.v1.results.resource import Result
 
 
 def job_routes(dependencies: Dependencies, quotes: RetryQuotes) -> dict[str, Resource]:
@@ -23,7 +22,7 @@ def job_routes(dependencies: Dependencies, quotes: RetryQuotes) -> dict[str, Res
         job + "/cancel": CancelJobAction(dependencies),
         job + "/retry": RetryJobPage(dependencies, quotes),
         job + "/delete": DeleteDocumentPage(dependencies),
-        job + "/result": Result(dependencies),
+        job + "/result": JobResult(dependencies),
         job + "/artifacts/{name}": ArtifactContent(dependencies),
         job + "/original": JobOriginal(dependencies),
         job + "/pages/{number:int(min=1,max=1000000)}": JobPreview(dependencies, renderer),

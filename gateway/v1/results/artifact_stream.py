@@ -55,9 +55,14 @@ async def send_attachment(
     first = await run_in(dependencies.pool, next, chunks, b"")
     resp.content_type = media_type
     resp.content_length = size
-    resp.set_header("Content-Disposition", f"attachment; filename*=UTF-8''{quote(name, safe='')}")
+    name_attachment(resp, name)
     resp.set_header("X-Content-Type-Options", "nosniff")
     resp.stream = _Stream(dependencies, first, chunks)
+
+
+def name_attachment(resp: falcon.asgi.Response, name: str) -> None:
+    """Make a browser save the response under this name."""
+    resp.set_header("Content-Disposition", f"attachment; filename*=UTF-8''{quote(name, safe='')}")
 
 
 def safe_media_type(artifact: Artifact) -> str:

@@ -183,12 +183,15 @@ class Result(Resource):
             body = await self._body(req, job, format_name, completeness)
             etag = _etag(job, format_name, version, await body.checksum())
             await _send(req, resp, body, etag)
-            resp.content_type = MEDIA_TYPES[format_name]
+            self._label(resp, job, format_name)
         resp.etag = etag
         resp.set_headers(completeness_headers(completeness))
         resp.set_headers(provenance_headers(job))
         # Caches may store the result but must revalidate it with the ETag.
         resp.set_header("Cache-Control", "private, no-cache")
+
+    def _label(self, resp: falcon.asgi.Response, job: Job, format_name: str) -> None:
+        resp.content_type = MEDIA_TYPES[format_name]
 
     async def _body(self, req: falcon.asgi.Request, job: Job, format_name: str, completeness: Completeness) -> Body:
         if _is_stored_file(job, format_name):

@@ -13,6 +13,7 @@ import falcon.testing
 import pytest
 
 from domain.wire.sealing import seal
+from gateway.dashboard.login_redirect import login_redirect, safe_next_path
 from gateway.dashboard.session import (
     COOKIE,
     HOME,
@@ -22,9 +23,7 @@ from gateway.dashboard.session import (
     LoginSession,
     Sessions,
     check_origin,
-    login_redirect,
     read_form,
-    safe_next_path,
 )
 from gateway.http.connection import RECEIVE
 from gateway.http.problems import Problem
@@ -231,9 +230,10 @@ def test_a_malformed_form_is_refused(body: bytes, kind: str, status: int) -> Non
         "/dashboard/%2e%2e/v1",
         "/dashboard\r\nSet-Cookie: a=b",
         "/dashboard\n",
+        "/dashboard?q=a\r\nSet-Cookie: a=b",
         "/dashboard/é",
         "javascript:alert(1)",
-        "/dashboard/" + "a" * 600,
+        "/dashboard/" + "a" * 4000,
         "/dashboard/login?next=/dashboard",
         "/dashboard/logout",
     ],
@@ -256,7 +256,7 @@ def test_anonymous_request_redirects_to_login_with_next_path() -> None:
 
     assert place(make_request(path="/dashboard/drifts/4")) == (303, "/dashboard/login?next=/dashboard/drifts/4")
     assert place(make_request(query="explained=3")) == (303, "/dashboard/login?next=/dashboard%3Fexplained%3D3")
-    assert place(make_request("POST", path="/dashboard/drifts/4")) == (303, "/dashboard/login")
+    assert place(make_request("POST", path="/dashboard/drifts/4")) == (303, "/dashboard/login?missed=change")
     part = {"hx_request": "true", "hx_current_url": "https://parsegate.example/dashboard/drifts/4"}
     answer = login_redirect(make_request(path="/dashboard/money", **part))
     assert answer.headers == {"HX-Redirect": "/dashboard/login?next=/dashboard/drifts/4"}
@@ -264,6 +264,19 @@ def test_anonymous_request_redirects_to_login_with_next_path() -> None:
     assert login_redirect(make_request(path="/dashboard/money", **elsewhere)).headers == {
         "HX-Redirect": "/dashboard/login"
     }
+
+
+@pytest.mark.parametrize(
+    ("shown", "wanted"),
+    [
+        ("/dashboard/jobs/bulk", "/dashboard/jobs"),
+        ("/dashboard/jobs/7/retry", "/dashboard/jobs/7"),
+        ("/dashboard/jobs?done=deleted&q=a.pdf", "/dashboard/jobs%3Fq%3Da.pdf"),
+    ],
+)
+def test_form_without_a_session_leads_back_to_a_page_that_confirms_nothing(shown, wanted):
+    answer = login_redirect(make_request("POST", referer=f"https://parsegate.example{shown}"))
+    assert answer.headers == {"Location": f"/dashboard/login?next={wanted}&missed=change"}
 
 
 @pytest.fixture
