@@ -235,7 +235,7 @@ class CreditsExhausted(Misconfigured):
 
 
 PERMANENT_FAILURES = {
-    "UNSUPPORTED_FILE_TYPE": "The provider does not support this file type. Convert the file, for example to PDF.",
+    "UNSUPPORTED_FILE_TYPE": "The file is damaged, or of a type that cannot be read. Save it again, or convert it.",
     "PDF_IS_PROTECTED": "The PDF is password-protected. Remove the password and submit it again.",
     "PDF_IS_BROKEN": "The PDF is damaged and cannot be opened. Repair it or export it again.",
     "NO_DATA_FOUND_IN_FILE": "The file has no readable content.",

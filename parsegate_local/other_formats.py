@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import BinaryIO
 
 from domain.errors import DocumentRefused
+from domain.job.document_extensions import has_office_extension
 from domain.job.documents import ParsedDocument, ParsedPage
 from parsegate_local.caveats import Caveat, collect_caveats, note_caveat
 from parsegate_local.file_types.encoded_text import detect_encoded_text
@@ -42,7 +43,7 @@ def _read(
         case "xml_workbook":
             return _filter_pages(read_xml_workbook(content), select_pages)
         case "docx" | "xlsx" | "pptx" | "old_office" | "unknown":
-            return read_office(content, kind, select_pages)
+            return read_office(content, kind, select_pages, is_named_office=has_office_extension(filename))
         case "html":
             return _filter_pages(read_html(content, charset), select_pages)
         case "csv":
@@ -50,7 +51,7 @@ def _read(
         case "markdown":
             return _filter_pages(read_markdown(content, charset), select_pages)
         case "text":
-            return _filter_pages(read_text(content, charset), select_pages)
+            return _filter_pages(read_text(content, filename, charset), select_pages)
         case _:
             raise DocumentRefused("The file is empty.", reason="NO_DATA_FOUND_IN_FILE")
 

@@ -24,6 +24,7 @@ from domain.errors import (
 )
 from domain.job import events
 from domain.job.coverage import needed_pages, requested_pages_of
+from domain.job.document_extensions import explain_refusal
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.parts import last_part, provider_part
 from domain.job.states import FINAL, AttemptState, Provenance
@@ -133,7 +134,7 @@ class NoResult:
         elif isinstance(provider_job.error, Transient) and self._may_send_again():
             self._send_again(provider_job, str(provider_job.error))
         elif provider_job.error is not None:
-            self._close(provider_job, provider_job.error)
+            self._close(provider_job, explain_refusal(provider_job.error, self.job.document.filename))
         elif self._is_overdue() and self._may_send_again():
             self._send_again(provider_job, "stuck provider job cancelled")
         else:

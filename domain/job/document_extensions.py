@@ -5,6 +5,8 @@ from __future__ import annotations
 from pathlib import PurePosixPath
 from typing import Final
 
+from domain.errors import DocumentRefused, ParsegateError
+
 _DOCUMENTED: Final = (
     "abw bmp cgm csv cwk dbf dif doc docm docx dot dotm epub et eth fods gif heic heif htm html hwp jpeg jpg key lwp "
     "mcw mw numbers ods pages pbd pdf png pot potm potx ppt pptm pptx prn qpw rtf sda sdd sdp sdw sgl slk sti stw svg "
@@ -14,9 +16,33 @@ _DOCUMENTED: Final = (
 """The provider's supported types, except ``123`` and ``602``: those are more often the end of a number."""
 _UNDOCUMENTED: Final = "eml fodt json markdown md msg odp odt tab tif xhtml"
 """Not in the provider's list, but they say at least as much as the content would."""
+_ZIPPED_OFFICE: Final = frozenset(
+    ["docm", "docx", "dotm", "ods", "potm", "potx", "pptm", "pptx", "xlsb", "xlsm", "xlsx"]
+)
+_OTHER_OFFICE: Final = frozenset(["doc", "dot", "dotx", "odp", "odt", "pot", "ppt", "xls"])
 _EXTENSIONS: Final = frozenset(f"{_DOCUMENTED} {_UNDOCUMENTED}".split())
 
 
 def has_document_extension(filename: str) -> bool:
     """False for names such as ``contract``, ``Report v1.2`` and ``download.bin``."""
-    return PurePosixPath(filename).suffix[1:].lower() in _EXTENSIONS
+    return _extension(filename) in _EXTENSIONS
+
+
+def has_office_extension(filename: str) -> bool:
+    """True for the names of Word, Excel, PowerPoint and OpenDocument files."""
+    return _extension(filename) in _ZIPPED_OFFICE | _OTHER_OFFICE
+
+
+def explain_refusal(error: ParsegateError, filename: str) -> ParsegateError:
+    """Correct the provider's "unsupported" for an Office type that it does support: the file itself is at fault."""
+    if error.reason != "UNSUPPORTED_FILE_TYPE" or _extension(filename) not in _ZIPPED_OFFICE:
+        return error
+    return DocumentRefused(
+        f"The provider reads .{_extension(filename)} files, but cannot open this one. It is probably damaged, "
+        "incomplete or encrypted. Get a new copy, or save it again without a password.",
+        reason=error.reason,
+    )
+
+
+def _extension(filename: str) -> str:
+    return PurePosixPath(filename).suffix[1:].lower()

@@ -21,6 +21,8 @@ UNVERIFIED_WARNING: Final = (
     "They may contain hidden or blacked-out text, and wrong characters."
 )
 
+_NOT_CONTENT: Final = str.maketrans("", "", " \t\r\n\\`")
+
 
 @dataclass(frozen=True, slots=True)
 class ParsedPage:
@@ -55,6 +57,11 @@ class ParsedPage:
     def __post_init__(self) -> None:
         if self.warnings is not None:
             object.__setattr__(self, "warnings", tuple(self.warnings))  # A page that came as JSON has a list.
+
+    @property
+    def is_only_text(self) -> bool:
+        """Whether the Markdown adds nothing to the text but space, escapes or a code fence."""
+        return self.markdown.translate(_NOT_CONTENT) in self.text.translate(_NOT_CONTENT)
 
     @property
     def whole_markdown(self) -> str:

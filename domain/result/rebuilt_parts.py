@@ -77,7 +77,7 @@ def _page_items(page: Json, result: Json) -> list[Json]:
     """Split a page's Markdown into headings, tables, code and paragraphs.
 
     The values of a local page are unescaped, unless they would lose a backslash that its plain text has. That shows
-    Markdown which was never escaped: that of a text or Markdown file, or of an earlier release.
+    Markdown which was never escaped: that of a Markdown file, or of an earlier release.
     """
     markdown: str = page["markdown"]
     text: str = page.get("text", markdown)
@@ -140,4 +140,8 @@ def _item(block: str, unescape: Callable[[str], str]) -> Json:
 
 
 def _cells(line: str) -> list[str]:
-    return [cell.strip().replace("\\|", "|") for cell in re.split(r"(?<!\\)\|", line)[1:-1]]
+    """Split a row that starts with a pipe. The pipe at its end is optional."""
+    cells = re.split(r"(?<!\\)\|", line.rstrip())[1:]
+    if not cells[-1]:
+        cells.pop()
+    return [cell.strip().replace("\\|", "|") for cell in cells]

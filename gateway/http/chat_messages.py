@@ -14,16 +14,16 @@ CHAT_MESSAGE: Final = "chat_message"
 
 UNREADABLE: Final = "This document cannot be read, so please convert it, for example to PDF, or ask your administrator."
 _TOO_LARGE: Final = "This document is too large to read, so please split it into smaller files."
-_UNSUPPORTED: Final = "This type of file cannot be read, so please convert it, for example to PDF."
 _NO_TEXT: Final = "No text could be read from this document, so please send a clearer copy or ask your administrator."
 _TOKEN: Final = "The document service did not accept this app's token, so please ask your administrator to check it."
 _STILL_RUNNING: Final = "This document is still being read, so please send it again in a few minutes, at no extra cost."
 _BY_REASON: Final[Mapping[str, str]] = {
     **dict.fromkeys(("file_too_large", "DOCUMENT_TOO_LARGE", "TOO_MANY_PAGES"), _TOO_LARGE),
-    **dict.fromkeys(("UNSUPPORTED_FILE_TYPE", "not_priced"), _UNSUPPORTED),
     **dict.fromkeys(("NO_DATA_FOUND_IN_FILE", "no_result"), _NO_TEXT),
     **dict.fromkeys(("token_refused", "scope_missing"), _TOKEN),
     **dict.fromkeys(("wait_timed_out", "stopping"), _STILL_RUNNING),
+    "UNSUPPORTED_FILE_TYPE": "This file is damaged or of a type that cannot be read, so please save it again as PDF.",
+    "not_priced": "This type of file cannot be read, so please convert it, for example to PDF.",
     "file_empty": "This file is empty, so there is nothing to read.",
     "lfs_pointer": "This file is only a Git LFS pointer, so please run `git lfs pull` and send the document itself.",
     "PDF_IS_PROTECTED": "This PDF is protected by a password, so please send a copy without one.",

@@ -7,11 +7,13 @@ from typing import BinaryIO, Final, Literal
 
 from domain.errors import DocumentRefused
 from parsegate_local.file_types.file_kind import (
+    HEAD_BYTES,
     FileKind,
     detect_bomless_utf16,
     file_kind,
     file_suffix,
     is_source_name,
+    may_be_text,
     original_suffix,
 )
 
@@ -26,6 +28,7 @@ WORD_AND_EXCEL_SUFFIXES: Final = frozenset(
 _MAIL_SUFFIXES: Final = frozenset({".eml", ".mht", ".mhtml", ".mbox", ".msg"})
 _MARKDOWN_DIALECTS: Final = frozenset({".mdx", ".qmd", ".rmd"})
 """`file_kind` takes these for text, so they are uploaded as ``.txt``. Another name would pay again for a result."""
+_DATA_SUFFIXES: Final = frozenset({".xml", ".xsd", ".xsl", ".ipynb"})
 _MAIL_SOURCE_SUFFIXES: Final = _MAIL_SUFFIXES | {".emlx", ".mbx"}
 _POSTSCRIPT_SUFFIXES: Final = frozenset({".ps", ".eps"})
 _ENCODED_SUFFIXES: Final = _MAIL_SOURCE_SUFFIXES | _POSTSCRIPT_SUFFIXES
@@ -70,6 +73,22 @@ def text_kind(content: BinaryIO, filename: str, kind: FileKind) -> TextKind:
     if kind != "text" or suffix not in _OFFICE_SUFFIXES | _MAIL_SUFFIXES:
         return kind
     return _kind_of_export(head, suffix)
+
+
+def is_plain_text(content: BinaryIO, filename: str) -> bool:
+    """Whether a file is text in which no sign is markup. This opens no archive."""
+    content.seek(0)
+    if not may_be_text(content.read(HEAD_BYTES)):
+        return False
+    try:
+        return text_kind(content, filename, file_kind(content, filename)) == "text"
+    except DocumentRefused:
+        return False
+
+
+def is_code_name(filename: str) -> bool:
+    """Whether a name is that of source code, a log or data such as XML."""
+    return is_source_name(filename) or original_suffix(filename) in _DATA_SUFFIXES
 
 
 def encodes_document(content: BinaryIO, filename: str) -> bool:

@@ -6,11 +6,13 @@ sheets and slides are skipped, as the provider does by default.
 
 from __future__ import annotations
 
+import io
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import BinaryIO, Final, TypeVar
 from xml.parsers.expat import ExpatError
 
+import olefile
 from anydoc import (
     ConvertError,
     EncryptedError,
@@ -61,7 +63,9 @@ PageSelector = Callable[[int], list[int]]
 """Takes the page count and returns the 1-based page numbers to read."""
 
 
-def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
+def read_office(
+    content: BinaryIO, kind: FileKind, select_pages: PageSelector, *, is_named_office: bool
+) -> list[ParsedPage]:
     """Read a document whose kind is an Office format or unknown. Its content decides the format.
 
     Raises:
@@ -77,7 +81,7 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
                 note_private_characters(page.text)
             return pages
         if kind != "old_office" and head != b"{\\rtf":
-            raise _unsupported_error()
+            raise broken_archive_error() if is_named_office else _unsupported_error()
         if file_size(content) > MAX_UNPACKED_BYTES:
             raise _too_large_error()
         content.seek(0)
@@ -182,7 +186,19 @@ def _unknown_container_error(data: bytes) -> DocumentRefused:
             "The local parser does not support Outlook messages (.msg). Save the e-mail as .eml or PDF.",
             reason=_UNSUPPORTED,
         )
-    return _encrypted_error() if _ENCRYPTED_STREAM in data else _unsupported_error()
+    if _ENCRYPTED_STREAM in data:
+        return _encrypted_error()
+    return _unsupported_error() if _is_intact_compound_file(data) else broken_archive_error()
+
+
+def _is_intact_compound_file(data: bytes) -> bool:
+    try:
+        with olefile.OleFileIO(io.BytesIO(data), raise_defects=olefile.DEFECT_INCORRECT) as container:
+            for stream in container.listdir():
+                container.openstream(stream)
+    except (OSError, *_READ_ERRORS):
+        return False
+    return True
 
 
 def _unsupported_error() -> DocumentRefused:

@@ -32,6 +32,8 @@ _FORMULA: Final = re.compile(
 )
 _NOT_A_FORMULA: Final = re.compile(r"</[a-z]+>|<br|\]\(http|^\$[^\\]*(?: \| |\*\*)|^\$\d[^\\]*\|")
 """What lies between two currency signs in different cells, links or bold passages."""
+_TIMES_SIGN: Final = re.compile(r"(?<=\d)\*(?=\d)")
+"""As in 120*80*60, which would be shown as one number with an italic middle."""
 _RAW_TEXT_START: Final = re.compile(
     r"<(!--|\?|!\[CDATA\[|(?:script|style|textarea|pre|title|xmp|plaintext)(?![\w-]))", re.I
 )
@@ -50,13 +52,14 @@ _OUTSIDE_CELL: Final = re.compile(rf"(</t[dh]>|<tr>)\s*+(?=\S)(?!{_TABLE_PART}|<
 
 
 def protect_text(markdown: str) -> str:
-    """Hide from the Markdown parser formulas, footnotes, and each start of a comment or script that never ends."""
+    """Hide from the Markdown parser formulas, products, footnotes, and a comment or script that never ends."""
 
     def protect_formula(formula: re.Match[str]) -> str:
         return formula[0] if _NOT_A_FORMULA.search(formula[0]) else formula[0].translate(_PROTECT)
 
     # A footnote of one word would be read as the definition of a link, which is not shown.
     text = _FORMULA.sub(protect_formula, markdown).replace("[^", _STAND_INS["["] + "^")
+    text = _TIMES_SIGN.sub(_STAND_INS["*"], text)
     last_ends: dict[str, int] = {}
 
     def protect_start(start: re.Match[str]) -> str:

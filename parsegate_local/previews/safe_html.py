@@ -15,6 +15,7 @@ import nh3
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
+from parsegate_local.previews.long_rows import keep_long_rows
 from parsegate_local.previews.markup_repair import protect_text, repair_tags, restore_text
 
 MAX_CHARACTERS: Final = 200_000
@@ -48,7 +49,7 @@ _ADDED: Final = {
 }
 _LINK: Final = re.compile(r"https?://|mailto:", re.I)
 _INLINE_IMAGE: Final = re.compile(r"data:image/(?:png|jpeg|gif|webp);base64,[A-Za-z0-9+/=]+")
-_MARKDOWN: Final = MarkdownIt("commonmark").enable(["table", "strikethrough"])
+_MARKDOWN: Final = MarkdownIt("commonmark").enable(["table", "strikethrough"]).use(keep_long_rows)
 
 
 def render_markdown(markdown: str, images: Mapping[str, str]) -> tuple[str, bool]:

@@ -24,7 +24,8 @@ from parsegate_local.text.mailbox import has_message, header_block, is_deleted, 
 from parsegate_local.text.mime import attached_message, decode_payload, message_from_bytes, salvage_payload, subparts
 from parsegate_local.web.linked_files import LinkedFiles, resolve
 from parsegate_local.web.reader import html_page
-from parsegate_local.writing.clean_text import clean, text_page
+from parsegate_local.writing.clean_text import clean
+from parsegate_local.writing.plain_text import text_page
 
 MAX_MARKDOWN_CHARACTERS: Final = MAX_TEXT_BYTES
 """A mailbox that is larger than any other text file may not have a larger result, which is held in memory."""

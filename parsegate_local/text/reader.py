@@ -12,10 +12,12 @@ from typing import BinaryIO, Final
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
 from parsegate_local.file_types.file_kind import MAX_TEXT_BYTES, file_size, file_suffix, text_too_large_error
+from parsegate_local.file_types.text_kind import is_code_name
 from parsegate_local.text.delimited import table_page
 from parsegate_local.text.encoding import declared_encoding, decode_text, source_encoding
 from parsegate_local.web.reader import html_page
-from parsegate_local.writing.clean_text import clean, text_page
+from parsegate_local.writing.clean_text import clean
+from parsegate_local.writing.plain_text import source_page, text_page
 
 MAX_TEXT_PAGES: Final = 20_000
 
@@ -24,8 +26,8 @@ _UTF16_STRETCH: Final = re.compile(r"(?:[^\0]\0){3,1000}")
 _NULLS_BETWEEN_WORDS: Final = re.compile(r"(?<=[^\s\0])\0++(?=\S)")
 
 
-def read_text(content: BinaryIO, charset: str | None = None) -> list[ParsedPage]:
-    """Parse plain text. Its Markdown is the same text with block markers escaped.
+def read_text(content: BinaryIO, filename: str, charset: str | None = None) -> list[ParsedPage]:
+    """Parse plain text or source code.
 
     Raises:
         DocumentRefused: DOCUMENT_TOO_LARGE, TOO_MANY_PAGES or UNSUPPORTED_FILE_TYPE (binary content).
@@ -39,7 +41,8 @@ def read_text(content: BinaryIO, charset: str | None = None) -> list[ParsedPage]
     pages = text.split("\f")
     if len(pages) > 1 and not pages[-1].strip():
         pages.pop()
-    return [text_page(number, clean(text)) for number, text in enumerate(pages, start=1)]
+    write_page = source_page if is_code_name(filename) else text_page
+    return [write_page(number, clean(text)) for number, text in enumerate(pages, start=1)]
 
 
 def read_markdown(content: BinaryIO, charset: str | None = None) -> list[ParsedPage]:

@@ -1,12 +1,10 @@
-"""Normalize extracted text and render plain text and tables, without adding content."""
+"""Normalize extracted text and render tables as plain text, without adding content."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator
 from typing import Final
-
-from domain.job.documents import ParsedPage
 
 _REPLACEMENTS: Final = str.maketrans(
     {
@@ -30,9 +28,6 @@ _UNPRINTABLE: Final = re.compile(
     r"\x1b\[[0-9;]{0,32}[mK]"  # a terminal's colour codes
     r"|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\x80-\x9f\ud800-\udfff\ufff9-\ufffb\ufffe\uffff]"
 )
-_BLOCK_START: Final = re.compile(
-    r"^ {0,3}(?=#{1,6}(?:\s|$)|>|\+[^\S\n]|```|~~~|(?:-++|=++)[^\S\n]*+$|(?:[-_*][^\S\n]*+){3,}+$)", re.M
-)
 BLOCK_CHARACTERS: Final = 1024 * 1024
 """A long text is processed in blocks, because a list of all its lines or matches takes many times its memory."""
 
@@ -52,13 +47,6 @@ def text_blocks(text: str, *, before: str) -> Iterator[str]:
         yield text[start:end]
         start = end
     yield text[start:]
-
-
-def text_page(number: int, text: str) -> ParsedPage:
-    """Return a page of plain text. Its Markdown is the same text with block markers escaped."""
-    text = text.strip("\n")
-    markdown = "".join(_BLOCK_START.sub(r"\g<0>\\", block) for block in text_blocks(text, before="\n"))
-    return ParsedPage(number, markdown=markdown, text=text)
 
 
 def plain_table(rows: list[list[str]]) -> str:

@@ -143,7 +143,7 @@ def inline(text: str) -> str:
     if not _SUSPECT.search(text):
         return text
     if not _MARK.search(text):
-        return _escape(text)
+        return escape_inline(text)
     markup = [piece or "" for piece in _MARKUP.findall(text)]
     text = _MARKUP.sub(_MARKUP_START, text)
     if _EMPHASIS_MARK.search(text):
@@ -159,7 +159,7 @@ def _cell(text: str) -> str:
     if _MARK.search(text):
         written = inline(text.strip().replace("\n", verbatim("<br>")))
     else:  # the same, in a third of the time
-        written = _escape(text.strip().replace("\n", _MARKUP_START)).replace(_MARKUP_START, "<br>")
+        written = escape_inline(text.strip().replace("\n", _MARKUP_START)).replace(_MARKUP_START, "<br>")
     return written.replace("|", "\\|")
 
 
@@ -225,7 +225,7 @@ def _is_boundary(character: str) -> bool:
 
 def _escape_among_markup(text: str, markup: str) -> str:
     """Escape a text, and also the signs that would change the finished Markdown within it."""
-    text = _escape(text, has_code="`" in markup)
+    text = escape_inline(text, has_code="`" in markup)
     if "[" in markup:  # a link must not become an image, nor a note's mark a link
         text = text.replace(f"!{_MARKUP_START}", f"\\!{_MARKUP_START}")
     if "[^" in markup:
@@ -233,7 +233,7 @@ def _escape_among_markup(text: str, markup: str) -> str:
     return text
 
 
-def _escape(text: str, *, has_code: bool = False) -> str:
+def escape_inline(text: str, *, has_code: bool = False) -> str:
     """Escape the signs that are markup where they stand."""
     if "\\" in text:
         text = _BACKSLASH.sub(r"\\\\", text)

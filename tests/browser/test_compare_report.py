@@ -35,3 +35,14 @@ def test_the_report_is_self_contained_escaped_and_accessible(browser, report, no
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
         page.evaluate((node_modules / "axe-core" / "axe.min.js").read_text())
         assert page.evaluate("axe.run()")["violations"] == []
+
+
+def test_plain_text_keeps_its_signs_on_both_sides(browser, tmp_path):
+    text = "The box measures 120*80*60 cm, *not* __more__, says <name>."
+    (tmp_path / "box.txt").write_text(text)
+    command = [PARSEGATE, "compare", ".", "-o", "report.html", "--simulator"]
+    subprocess.run(command, cwd=tmp_path, env=environment_without_settings(), timeout=120, check=True)
+    with browser.new_context() as context:
+        page = context.new_page()
+        page.goto((tmp_path / "report.html").as_uri())
+        expect(page.locator("article .text")).to_have_text([text, text])

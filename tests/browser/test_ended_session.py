@@ -35,7 +35,7 @@ def job_path(visit):
     ("link", "name"), [("Markdown", "Größe.md"), ("Original", "Größe.pdf"), ("Export CSV", ".csv")]
 )
 def test_download_asks_for_a_login_and_then_works(visit, link, name):
-    page = open_without_updates(visit, "/dashboard/overview?by=tier" if name == ".csv" else job_path(visit))
+    page = open_without_updates(visit, "/dashboard/overview?since=2026-11-01" if name == ".csv" else job_path(visit))
     path = page.url.partition("?")[0]
     downloads = []
     page.on("download", lambda download: downloads.append(download))
@@ -74,12 +74,18 @@ def test_other_form_says_that_nothing_was_changed(visit):
 
 
 @pytest.mark.parametrize("search", ["a.pdf", 'Договор "5*" & 1+1%'])
-@pytest.mark.parametrize("is_reloaded", [True, False], ids=["reloaded", "live update"])
-def test_login_leads_back_to_the_search(visit, search, is_reloaded):
+def test_login_leads_back_to_the_search(visit, search):
     page = visit.log_in()
     page.goto(f"{visit.gateway.url}/dashboard/jobs?{urlencode({'q': search})}")
     visit.context.clear_cookies()
-    if is_reloaded:
-        page.reload()
+    page.reload()
     log_in_again(visit, page)
     expect(page.locator("input[name=q]").first).to_have_value(search)
+
+
+def test_live_update_leads_to_the_login_and_back_to_the_filter(visit):
+    page = visit.log_in()
+    page.goto(f"{visit.gateway.url}/dashboard/jobs?tenant=acme.eu")
+    visit.context.clear_cookies()
+    log_in_again(visit, page)
+    expect(page).to_have_url(f"{visit.gateway.url}/dashboard/jobs?tenant=acme.eu")

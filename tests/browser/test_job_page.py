@@ -41,8 +41,8 @@ def report_pdf(pages=1):
     return bytes(pdf.output())
 
 
-def open_job(visit, content, pages=None, **fields):
-    files = {"file": ("third-quarter.pdf", content)}
+def open_job(visit, content, pages=None, name="third-quarter.pdf", **fields):
+    files = {"file": (name, content)}
     job_id = visit.gateway.client().post("/v1/documents", files=files, data=fields).json()["job_id"]
     if pages:
         complete(visit.gateway, job_id, pages)
@@ -162,3 +162,26 @@ def test_damaged_pdf_shows_a_note_instead_of_a_broken_image(visit):
     page = open_job(visit, b"%PDF-1.7 damaged")
     expect(page.locator(".original .empty")).to_be_visible(timeout=30_000)
     expect(page.locator(".preview")).to_be_hidden()
+
+
+def test_table_with_a_title_for_a_header_shows_every_cell(visit):
+    markdown = "| Sales |\n| --- |\n| North | 1,204 | $96,320 |\n| South | 987 |"
+    page = open_job(visit, report_pdf(), [ParsedPage(1, markdown, "", True)])
+    expect(page.locator(".rendered tbody td")).to_have_text(["North", "1,204", "$96,320", "South", "987", ""])
+
+
+def test_text_file_is_shown_as_it_was_written_unless_the_parser_gave_it_structure(visit):
+    text = "120*80*60 cm, *not* __more__\n<name>   [1]"
+    pages = [ParsedPage(1, text, f"{text}\n1"), ParsedPage(2, "# Sizes", "Sizes")]
+    page = open_job(visit, text.encode(), pages, name="box.txt")
+    assert page.locator("#page-1 .parsed pre").inner_text() == f"{text}\n1"
+    expect(page.locator("#page-2 .rendered h1")).to_have_text("Sizes")
+
+
+@pytest.mark.parametrize("name", ['He said "yes".pdf', "Größe 100%22.pdf"])
+def test_uploaded_file_keeps_its_name(visit, name):
+    page = visit.log_in(TokenScope.SUBMIT)
+    page.goto(f"{visit.gateway.url}/dashboard/upload")
+    page.get_by_label("Files").set_input_files({"name": name, "mimeType": "application/pdf", "buffer": report_pdf()})
+    page.get_by_role("button", name="Upload and parse").click()
+    expect(page.get_by_role("heading", level=1)).to_contain_text(name)

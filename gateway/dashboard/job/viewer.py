@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import pickle
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -27,10 +28,11 @@ from gateway.v1.results.parts import ResultParts, is_missing_on_fast_tier, open_
 from models.storage.store import Store
 from models.tables import Job
 from parsegate_local.file_types.file_kind import HEAD_BYTES, preview_kind
+from parsegate_local.file_types.text_kind import is_plain_text
 from parsegate_local.pool import ParserInternalError
 
 PAGES_PER_VIEW: Final = 10
-MAX_PLAIN_CHARACTERS: Final = 50_000
+MAX_PLAIN_CHARACTERS: Final = 200_000
 MAX_CHARACTERS: Final = 8_000_000
 """How much of a page goes to the renderer. It shows far less, but does not count inline images."""
 FORMATS: Final = {
@@ -67,6 +69,7 @@ class DocumentView:
 
     has_original: bool = False
     has_preview: bool = False
+    is_text_file: bool = False
     pages: Sequence[PageView] = ()
     numbers: Sequence[int] = ()
     start: int = 0
@@ -110,7 +113,9 @@ async def read_view(
 def _add_original(view: DocumentView, store: Store, job: Job) -> None:
     if job.document.raw_sha256 is not None and job.replaced_by is None:
         with suppress(NotFound), store.open_lazily(job.document.raw_path) as content:
-            view.has_preview = preview_kind(content.read(HEAD_BYTES)) is not None
+            head = content.read(HEAD_BYTES)
+            view.has_preview = preview_kind(head) is not None
+            view.is_text_file = is_plain_text(io.BytesIO(head), job.document.filename)
             view.has_original = True
 
 
@@ -129,7 +134,10 @@ def _pickled_view(view: DocumentView, job: Job, first_page: int, only_paid: bool
     view.numbers = [page.page_number for page in pages]
     later = (index for index, number in enumerate(view.numbers) if number >= first_page)
     view.start = next(later, max(0, len(pages) - 1))
-    view.pages = [_plain_view(page) for page in pages[view.start : view.start + PAGES_PER_VIEW]]
+    shown = pages[view.start : view.start + PAGES_PER_VIEW]
+    if view.is_text_file:
+        shown = tuple(replace(page, markdown="") if page.is_only_text else page for page in shown)
+    view.pages = [_plain_view(page) for page in shown]
     yield pickle.dumps(view)
 
 

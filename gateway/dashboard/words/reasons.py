@@ -19,7 +19,7 @@ REASONS: Final[Mapping[str, str]] = {
     "PDF_IS_BROKEN": "Damaged PDF",
     "PDF_IS_PROTECTED": "Password needed",
     "TOO_MANY_PAGES": "Too many pages",
-    "UNSUPPORTED_FILE_TYPE": "Unsupported file type",
+    "UNSUPPORTED_FILE_TYPE": "Unreadable file",
     "document_deleted": "Document deleted",
     "document_refused": "Document cannot be parsed",
     "file_archived": "File in archive storage",

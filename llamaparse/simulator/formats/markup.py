@@ -29,6 +29,7 @@ BLOCK_TAGS: Final = {
     *("address", "article", "aside", "blockquote", "br", "dd", "div", "dl", "dt", "figcaption", "footer", "form"),
     *("header", "hr", "li", "main", "nav", "ol", "p", "pre", "section", "table", "title", "ul"),
 }
+DELIMITERS: Final = ",;\t|"
 TABLE_PARTS: Final = {"tr", "td", "th"}
 INVISIBLE: Final = {"script", "style", "template", "noscript"}
 
@@ -53,21 +54,22 @@ def csv_pages(text: str, delimiter: str | None) -> Iterator[Page]:
     """Paginate a table, repeating the first row as the Markdown header of each page.
 
     Args:
-        delimiter: if None, the most frequent of ``, ; tab |`` in the first line.
+        delimiter: if None, the most frequent of ``, ; tab |`` in the first line that has any.
     """
-    first_line = text.partition("\n")[0]
-    rows = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter or max(",;\t|", key=first_line.count))
+    first_line = next((line for line in text.splitlines() if any(sign in line for sign in DELIMITERS)), "")
+    rows = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter or max(DELIMITERS, key=first_line.count))
     try:
         cells = [row for row in rows if any(row)]
     except csv.Error:  # not CSV after all: a field of more than 128 KB, or a NUL
         return text_pages(text)
     if not cells:
         return iter(())
-    head, width = cells[0], len(cells[0])
+    head = cells[0]
+    width = max(map(len, cells))
     blocks = [Block("\t".join(row), table_row(row, width)) for row in cells[1:]]
     # The header appears in the text of the first page only, but in the Markdown of every page.
-    pages = paginate(blocks, markdown_head=table_head(head))
-    return _with_first_line("\t".join(head), pages, table_head(head))
+    pages = paginate(blocks, markdown_head=table_head(head, width))
+    return _with_first_line("\t".join(head), pages, table_head(head, width))
 
 
 def _with_first_line(line: str, pages: Iterator[Page], markdown_if_empty: str) -> Iterator[Page]:

@@ -157,15 +157,16 @@ def _build_page(number: int, blocks: Sequence[Block], separator: str, markdown_h
 
 
 def pipe_table(rows: Sequence[Sequence[str]]) -> str:
-    """Render a Markdown pipe table with the first row as its header."""
+    """Render a Markdown pipe table with the first row as its header. Every row is as wide as the longest."""
     if not rows:
         return ""
-    body = "\n".join(table_row(row, len(rows[0])) for row in rows[1:])
-    return (table_head(rows[0]) + body).rstrip("\n")
+    width = max(map(len, rows))
+    body = "\n".join(table_row(row, width) for row in rows[1:])
+    return (table_head(rows[0], width) + body).rstrip("\n")
 
 
-def table_head(row: Sequence[str]) -> str:
-    return f"{table_row(row, len(row))}\n|{' --- |' * max(1, len(row))}\n"
+def table_head(row: Sequence[str], width: int) -> str:
+    return f"{table_row(row, width)}\n|{' --- |' * max(1, width)}\n"
 
 
 def table_row(row: Sequence[str], width: int) -> str:

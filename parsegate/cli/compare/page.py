@@ -22,6 +22,7 @@ from parsegate.cli.compare.survey import SampledPage
 from parsegate.cli.compare.words import Word, read_words
 from parsegate.cli.parse.report import count
 from parsegate_local.pool import ParserInternalError, ParserPool
+from parsegate_local.writing.plain_text import text_as_markdown
 
 CONTEXT_WORDS: Final = 5
 TOO_LARGE: Final = "The results are too large to compare. Their Markdown is below."
@@ -69,8 +70,9 @@ class ComparedPage:
 def compare_page(parsers: ParserPool, sampled: SampledPage, provider: ProviderPage) -> ComparedPage:
     """Draw a page and compare its results. Both are rendered in the sandbox, because they are untrusted."""
     image = "" if sampled.is_whole_file else _draw(parsers, sampled)
+    local_markdown = sampled.local.markdown or text_as_markdown(sampled.local.text)
     try:
-        rendered = parsers.render_markdown([sampled.local.markdown or sampled.local.text, provider.markdown], {})
+        rendered = parsers.render_markdown([local_markdown, provider.markdown], {})
     except (DocumentRefused, ParserInternalError):
         rendered = []
     if not rendered or any(is_shortened for _, is_shortened in rendered):

@@ -34,6 +34,8 @@ from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import Report
 from parsegate.cli.parse.server import Server
 from parsegate_client import APIError
+from parsegate_local.file_types.text_kind import is_plain_text
+from parsegate_local.writing.plain_text import text_as_markdown
 
 FORMATS: Final = ("json",)
 FALLBACK: Final = "The server fell back to the local parser, so there is no provider result to compare with."
@@ -133,7 +135,23 @@ def _markdown(entries: Sequence[Mapping[str, Any]], sampled: SampledPage, origin
     if origin == Origin.SIMULATOR:  # It makes them up for pages that have none.
         headers = [header for header in headers if header in sampled.local.text]
         footers = [footer for footer in footers if footer in sampled.local.text]
-    return "\n\n".join(filter(None, [*headers, *(page.markdown or page.text for page in pages), *footers]))
+    is_text_file = _is_text_file(sampled.file.input)
+    bodies = [_body(page, is_text_file=is_text_file) for page in pages]
+    return "\n\n".join(filter(None, [*headers, *bodies, *footers]))
+
+
+def _body(page: ParsedPage, *, is_text_file: bool) -> str:
+    """Return a page's Markdown. Plain text is escaped, or a renderer would take some of its signs for markup."""
+    if not page.markdown:
+        return text_as_markdown(page.text)
+    is_unescaped = is_text_file and "".join(page.markdown.split()) in "".join(page.text.split())
+    return text_as_markdown(page.markdown) if is_unescaped else page.markdown
+
+
+def _is_text_file(item: Input) -> bool:
+    with contextlib.suppress(OSError), open(item.location, "rb") as content:
+        return is_plain_text(content, item.filename)
+    return False
 
 
 class _Outcomes(Report):

@@ -29,7 +29,7 @@ def read_checked_text(content: BinaryIO, filename: str, kind: FileKind, charset:
         # The provider gets a dialect such as MDX as plain text, so it would read no picture in it either.
         pages = read_markdown(content, charset)
     else:
-        pages = read_text(content, charset)
+        pages = read_text(content, filename, charset)
     content.seek(0)
     if _CHANGE_OF_ENCODING.search(content.read()):
         raise NeedsProvider(PageReason.GARBLED)

@@ -220,6 +220,22 @@ def test_a_slide_keeps_its_footer():
     assert one_page(saved(presentation), "a.pptx").markdown == "Confidential"
 
 
+@pytest.mark.parametrize(
+    ("name", "content"),
+    [
+        ("a.docx", b"PK\x03\x04 cut off"),
+        ("a.odt", b"PK\x03\x04 cut off"),
+        ("a.xlsx", bytes(5000)),
+        ("a.doc", ole({"WordDocument": bytes(9000)})[:600]),
+        ("a.xls", ole({"Workbook": bytes(9000)})[:5000]),
+    ],
+    ids=["cut docx", "cut odt", "zeros", "cut doc", "cut xls"],
+)
+def test_an_incomplete_office_file_is_called_damaged(name, content):
+    with pytest.raises(DocumentRefused, match="damaged"):
+        parse(content, name)
+
+
 @pytest.mark.parametrize(("stream", "cause"), [("EncryptedPackage", "encrypted"), ("Other", "file type")])
 def test_an_unreadable_compound_file_is_not_called_damaged(stream, cause):
     with pytest.raises(DocumentRefused, match=cause):

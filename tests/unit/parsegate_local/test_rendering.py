@@ -131,3 +131,21 @@ def test_each_page_of_a_tiff_or_pdf_is_drawn_and_a_missing_one_is_refused():
 def test_damaged_and_other_files_are_refused(content):
     with pytest.raises(DocumentRefused):
         drawn(content)
+
+
+@pytest.mark.parametrize("indent", ["", "> ", "  "])
+def test_row_that_is_longer_than_its_header_keeps_its_cells(indent):
+    lines = ["| Sales |", "| --- |", "| North | **1,204** | a \\| b |", "South | 987", "| End | | | |"]
+    table = rendered("\n".join(indent + line for line in lines))
+    rows = [[(cell.get_text(), cell.get("colspan")) for cell in row(["th", "td"])] for row in table("tr")]
+    assert rows == [
+        [("Sales", None), ("", "2")],
+        [("North", None), ("1,204", None), ("a | b", None)],
+        [("South", None), ("987", None), ("", None)],
+        [("End", None), ("", "2")],
+    ]
+
+
+def test_stars_between_digits_are_not_emphasis():
+    page = rendered("A box of 120*80*60 cm, *5* kg and **7** parts")
+    assert page.get_text().strip() == "A box of 120*80*60 cm, 5 kg and 7 parts"

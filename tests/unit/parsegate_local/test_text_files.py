@@ -10,6 +10,7 @@ from parsegate_local.text import delimited
 from parsegate_local.web import reader
 from parsegate_local.writing import clean_text
 from tests.support.samples.local_parsing import one_page, parse, refused
+from tests.support.samples.markdown_syntax import RENDERER, shown
 
 
 @pytest.mark.parametrize(
@@ -103,3 +104,33 @@ def test_page_too_large_for_a_tree_is_plain_text_with_a_warning(monkeypatch, blo
     parsed = parse(page, "a.html")
     assert parsed.text == "1 < 2 & bold 東京" + "\na\t\tc" * 9
     assert len(parsed.warnings) == 1
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "120*80*60 cm",
+        "a *long\nstretch* of __init__, `x` and ~~y~~",
+        r"\\server\share\_old &amp; <name> [a](b)",
+        "[1]: http://a.example",
+        "a | b\n--|--\n1 | 2 | 3",
+        "Total\n=====\n42.",
+    ],
+)
+def test_plain_text_is_rendered_as_it_was_written(text):
+    page = one_page(text, "notes.txt")
+    assert (page.text, shown(page.markdown)) == (text, [text])
+    assert shown(one_page(f"Subject: Sizes\n\n{text}", "notes.eml").markdown)[-1] == text
+
+
+def test_plain_text_is_escaped_only_where_it_must_be():
+    harmless = "Name: ____  2 * 3 < 7, snake_case, C:\\Users\n\n    a*b*c\n\n- one\n  two\n\n1. three"
+    assert one_page(harmless, "notes.txt").markdown == harmless
+    assert shown(one_page("- > 5 mm\n\n    a*b*c", "notes.txt").markdown) == ["> 5 mm", "a*b*c"]
+
+
+@pytest.mark.parametrize("name", ["main.py", "main.py.txt", "data.xml"])
+def test_source_code_with_markup_is_fenced_instead_of_escaped(name):
+    source = '# Sizes\ndef __init__(*a, **b):\n    return "\\"<x>```"'
+    [block] = RENDERER.parse(one_page(source, name).markdown)
+    assert (block.type, block.content) == ("fence", f"{source}\n")

@@ -157,3 +157,11 @@ def test_deleting_a_document_removes_its_name_from_every_error(world, hooks, quo
     assert any(name in step.why for step in records.history(job.job_id))
     delete(world, job)
     assert name not in everything_stored(world.folder / "store")
+
+
+@pytest.mark.parametrize(("name", "is_supported"), [("cut.docx", True), ("cut.XLSX", True), ("cut.key", False)])
+def test_a_truncated_office_file_is_not_blamed_on_its_type(world, name, is_supported):
+    job = world.run_until(submit(world, name, "PK\x03\x04 cut off"))
+    assert (job.state, job.reason) == (JobState.FAILED, "UNSUPPORTED_FILE_TYPE")
+    assert "damaged" in job.message
+    assert ("type" not in job.message) == is_supported

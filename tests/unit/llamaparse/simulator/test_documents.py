@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from llamaparse.simulator.formats.documents import DocumentReader
-from llamaparse.simulator.formats.pages import CHARS_PER_PAGE, NO_TEXT_LAYER, UnreadableDocument
+from llamaparse.simulator.formats.pages import CHARS_PER_PAGE, NO_TEXT_LAYER, UnreadableDocument, pipe_table
 from tests.support.provider.simulator_reader import read, reason
 
 HTML_PIECES = [
@@ -153,3 +153,10 @@ def test_missing_file_raises_file_not_found(tmp_path: Path) -> None:
 def test_any_bytes_are_either_read_or_refused_with_a_reason(tmp_path: Path, content: bytes, name: str) -> None:
     with suppress(UnreadableDocument):
         assert read(tmp_path / name, content).pages
+
+
+@pytest.mark.parametrize("delimiter", ",;")
+def test_table_with_a_title_line_is_as_wide_as_its_longest_row(tmp_path: Path, delimiter: str) -> None:
+    [page] = read(tmp_path / "a.csv", "Sales\nNorth,1,2\nEnd".replace(",", delimiter)).pages
+    assert page.markdown == "| Sales |  |  |\n| --- | --- | --- |\n| North | 1 | 2 |\n| End |  |  |"
+    assert pipe_table([["Sales"], ["North", "1", "2"], ["End"]]) == page.markdown
