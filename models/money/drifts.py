@@ -74,9 +74,11 @@ def expected_price_of(drift: Drift) -> ExpectedPrice:
     """Return what the drift's attempt should have cost."""
     attempt = drift.attempt
     job = attempt.job
+    # A result that came as one text does not say how many pages were billed.
+    pages = None if job.parsed_pages is None else attempt.parsed_pages
     return expected_price(
         job.tier,
-        pages=attempt.parsed_pages,
+        pages=pages,
         page_price=attempt.page_price,
         reserved=reserved_for_own_pages(drift.priced, attempt.page_limit, attempt.page_price),
         price_varies=has_mixed_prices(job.options),

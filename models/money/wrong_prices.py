@@ -50,6 +50,7 @@ def _bills_by_price(reach: Reach) -> dict[tuple[str, int, int], list[Any]]:
         Drift.explained_at.is_null(),
         Drift.kind.in_(_PRICE_KINDS),
         Drift.billed > 0,
+        Job.parsed_pages.is_null(False),
         Attempt.parsed_pages > 0,
         Attempt.page_price.is_null(False),
     )

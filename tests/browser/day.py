@@ -84,6 +84,7 @@ def overbilled(at: datetime, *, pages: int, page_credits: int = 20, **job_fields
     attempt = drifted(at, DriftKind.OVER_PRICE, 50 * pages, page_credits * pages, tier="agentic", **job_fields)
     parsed = {"parsed_pages": pages, "page_price": 10_000, "target_pages": f"1-{pages}"}
     Attempt.update(parsed).where(Attempt.attempt_id == attempt.attempt_id).execute()
+    Job.update(parsed_pages=pages).where(Job.job_id == attempt.job_id).execute()
     return attempt
 
 

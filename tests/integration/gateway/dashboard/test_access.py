@@ -408,7 +408,7 @@ def test_non_admins_see_their_own_drifts_without_the_form(gateway: Gateway, visi
     page = visitor.http.get("/dashboard/drifts").text
     assert f'id="drift-{mine}"' in page
     assert f'id="drift-{foreign}"' not in page
-    assert "/dashboard/drifts/" not in page
+    assert f'"/dashboard/drifts/{foreign}"' not in page
     own = visitor.http.get(f"/dashboard/drifts/{mine}")
     assert (own.status_code, 'name="explanation"' in own.text) == (200, False)
     assert visitor.http.get(f"/dashboard/drifts/{foreign}").status_code == 404

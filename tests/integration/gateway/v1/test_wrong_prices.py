@@ -48,6 +48,14 @@ def test_without_a_page_count_the_reservation_is_the_maximum(gateway, kind):
     assert drift["advice"]
 
 
+def test_result_that_came_as_one_text_says_nothing_about_the_page_price(gateway):
+    for _ in range(2):
+        overbilled(NOON, pages=1)
+    Job.update(parsed_pages=None).execute()
+    assert [drift["pages"] for drift in listed(gateway)["items"]] == [None, None]
+    assert groups(gateway) == []
+
+
 def test_one_explanation_covers_only_the_bills_at_the_same_price(gateway):
     for pages, tenant in ((1, "acme"), (3, "acme"), (4, "globex"), (5, "globex")):
         overbilled(NOON, pages=pages, tenant=tenant)
