@@ -328,7 +328,7 @@ def test_static_file_urls_contain_a_content_hash(gateway: Gateway, visitor: Visi
     visitor.log_in(gateway.token(TokenScope.READ))
     page += visitor.http.get("/dashboard").text
     found = set(re.findall(r'(?:src|href)="(/dashboard/static/[^"]+)"', page))
-    assert len(found) == 8
+    assert len(found) == 9
     for path in found:
         answer = visitor.http.get(path)
         assert answer.status_code == 200
