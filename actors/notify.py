@@ -6,10 +6,12 @@ import json
 from datetime import datetime
 from typing import Final
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import httpx
 
 from actors.context import Context, log
+from domain.clock import format_local
 from domain.errors import (
     BadSetting,
     EventQueueFull,
@@ -97,7 +99,7 @@ def _post_within_bulkhead(context: Context, delivery: Delivery) -> bool:
     try:
         url = urls_of([delivery.target])[delivery.target]
         failing = endpoints.find_failing(tenant, url)
-        _check_enabled(delivery, failing)
+        _check_enabled(delivery, failing, context.settings.budget_timezone)
         _post(context, delivery)
         if failing is not None:
             endpoints.record_recovery(failing, delivery.delivery_id, context.clock())
@@ -108,14 +110,14 @@ def _post_within_bulkhead(context: Context, delivery: Delivery) -> bool:
     return True
 
 
-def _check_enabled(delivery: Delivery, failing: Endpoint | None) -> None:
+def _check_enabled(delivery: Delivery, failing: Endpoint | None, zone: ZoneInfo) -> None:
     """Raise `EndpointDisabled` for a disabled endpoint, unless this is the first try of a manual retry."""
     if failing is None or failing.disabled_at is None:
         return
     has_failed_since = delivery.release_at is not None
     if delivery.retried_at is None or has_failed_since:
         raise EndpointDisabled(
-            f"The endpoint is disabled because it has been failing since {failing.failing_since:%Y-%m-%d %H:%M} UTC. "
+            f"The endpoint is disabled because it has been failing since {format_local(failing.failing_since, zone)}. "
             "Fix it, then enable it again."
         )
 

@@ -12,6 +12,7 @@ from uuid import UUID, uuid4
 from dramatiq.middleware import SkipMessage
 
 from actors.context import log
+from domain.clock import format_time_of_day
 from domain.errors import CredentialRefused, ParsegateError, ProviderBusy, StoreUnavailable, Transient
 from domain.ratelimit.policy import CallOutcome, EndpointGroup
 from llamaparse.provider import Forbidden
@@ -132,7 +133,8 @@ class MessagePermits:
         while not isinstance(answer := self.limiter.acquire(group, holder), Granted):
             wait_s = max(MIN_PAUSE_S, self.limiter.seconds_until(answer.at))
             if wait_s > remaining_s:
-                message = f"No {group} permit is available until {answer.at:%H:%M:%S} UTC: {answer.why}"
+                until = format_time_of_day(answer.at, self.limiter.limits.zone)
+                message = f"No {group} permit is available until {until}: {answer.why}"
                 raise NoPermit(message, retry_after_s=wait_s)
             self.sleep(wait_s)
             remaining_s -= wait_s

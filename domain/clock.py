@@ -5,9 +5,8 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final
-from zoneinfo import ZoneInfo
 
 from domain.system import boot_clock
 
@@ -52,10 +51,15 @@ def format_utc(moment: datetime) -> str:
     return moment.astimezone(UTC).replace(tzinfo=None).isoformat(timespec="microseconds") + "Z"
 
 
-def format_local(moment: datetime, zone: ZoneInfo) -> str:
+def format_local(moment: datetime, zone: tzinfo) -> str:
     """Format a time for a message, to the minute: ``2027-01-31 18:00 CET``."""
     try:
         local = moment.astimezone(zone)
     except OverflowError:  # The last hours of the year 9999.
         local = moment
     return f"{local:%Y-%m-%d %H:%M %Z}"
+
+
+def format_time_of_day(moment: datetime, zone: tzinfo) -> str:
+    """Format a time that is near, to the second: ``18:00:05 CET``."""
+    return f"{moment.astimezone(zone):%H:%M:%S %Z}"

@@ -98,7 +98,12 @@ class Dependencies:
     def read_mode(self) -> EffectiveMode:
         """Read the mode for the work that this gateway receives. Blocks on the database."""
         settings = self.settings
-        return effective_mode(self.configured_mode, settings.mode_source, names_local_mode=settings.names_local_mode)
+        return effective_mode(
+            self.configured_mode,
+            settings.mode_source,
+            names_local_mode=settings.names_local_mode,
+            zone=settings.budget_timezone,
+        )
 
     async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
         """Run `reader`, which parses `size` bytes or characters of a request.

@@ -14,6 +14,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from math import ceil
 from typing import Final, Protocol
+from zoneinfo import ZoneInfo
 
 from domain.settings import Rate, Settings
 
@@ -52,6 +53,7 @@ class CallOutcome(StrEnum):
     UNKNOWN = "unknown"
 
 
+_UTC: Final = ZoneInfo("UTC")
 _FIELDS: Final = {
     EndpointGroup.UPLOAD: "upload_limit",
     EndpointGroup.CREATE: "parse_limit",
@@ -82,12 +84,14 @@ class Limits:
         hourly: applies to all groups together.
         in_flight: the maximum number of attempts at the provider at once, or None for no limit.
         explicit: the groups whose limit was set by an operator instead of by default.
+        zone: the time zone of the messages about them.
     """
 
     groups: dict[EndpointGroup, tuple[Rate, ...]]
     hourly: tuple[Rate, ...] = ()
     in_flight: int | None = None
     explicit: frozenset[EndpointGroup] = frozenset()
+    zone: ZoneInfo = _UTC
 
     @property
     def longest_window(self) -> timedelta:
@@ -98,7 +102,9 @@ class Limits:
 def configured_limits(settings: Settings) -> Limits:
     groups = {group: getattr(settings, field) for group, field in _FIELDS.items()}
     explicit = {group for group, field in _FIELDS.items() if field in settings.model_fields_set}
-    return Limits(groups, settings.hourly_limit or (), settings.max_in_flight, frozenset(explicit))
+    return Limits(
+        groups, settings.hourly_limit or (), settings.max_in_flight, frozenset(explicit), settings.budget_timezone
+    )
 
 
 class Calls(Protocol):

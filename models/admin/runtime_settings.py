@@ -5,13 +5,13 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime, tzinfo
 from typing import Any, Final, Generic, TypeVar
 from uuid import uuid4
 
 from peewee import fn
 
-from domain.clock import format_utc, parse_utc
+from domain.clock import format_local, format_utc, parse_utc
 from domain.job.local_choice import EffectiveMode
 from domain.settings import Mode, Settings
 from models.admin.audit_log import ChangeKind, find_last_change, record_change
@@ -44,7 +44,9 @@ class Flags:
 
     rows: Mapping[str, Setting]
 
-    def mode(self, configured: Mode, source: str = "setting", *, names_local_mode: bool = False) -> EffectiveMode:
+    def mode(
+        self, configured: Mode, source: str = "setting", *, names_local_mode: bool = False, zone: tzinfo = UTC
+    ) -> EffectiveMode:
         """Return the mode for a process. `configured` and its `source` count only if no worker has ever started.
 
         With `names_local_mode`, the process's own setting chooses local mode for the work that it receives. Only a
@@ -55,7 +57,7 @@ class Flags:
         switch = self.rows.get("mode")
         if switch is not None and _applies(switch, of_workers, names_local_mode=names_local_mode):
             mode = Mode(switch.value["mode"])
-            source = f"set by {switch.changed_by} at {switch.changed_at:%Y-%m-%d %H:%M:%S} UTC"
+            source = f"set by {switch.changed_by} at {format_local(switch.changed_at, zone)}"
             return EffectiveMode(mode, source, is_local_by_choice=mode is Mode.MOCK)
         if names_local_mode:
             return EffectiveMode(Mode.MOCK, source, is_local_by_choice=True)
@@ -198,16 +200,23 @@ def left_local_mode_at() -> datetime | None:
     return None if row is None else row.changed_at
 
 
-def effective_mode(configured: Mode, source: str = "setting", *, names_local_mode: bool = False) -> EffectiveMode:
+def effective_mode(
+    configured: Mode, source: str = "setting", *, names_local_mode: bool = False, zone: tzinfo = UTC
+) -> EffectiveMode:
     """Read `Flags.mode` from the database."""
-    return read_flags().mode(configured, source, names_local_mode=names_local_mode)
+    return read_flags().mode(configured, source, names_local_mode=names_local_mode, zone=zone)
 
 
 def mode_of_process(settings: Settings | None) -> EffectiveMode:
     """Read the mode for the work that a process with these settings receives. Without them, only the stored one."""
     if settings is None:
         return effective_mode(Mode.REAL)
-    return effective_mode(settings.effective_mode, settings.mode_source, names_local_mode=settings.names_local_mode)
+    return effective_mode(
+        settings.effective_mode,
+        settings.mode_source,
+        names_local_mode=settings.names_local_mode,
+        zone=settings.budget_timezone,
+    )
 
 
 def mode_after_start(settings: Settings) -> Mode:

@@ -282,7 +282,7 @@ class RateLimiter:
                 UPDATE_PERMIT.run(columns, permit_id := own.permit_id)
             if opening.at > now:
                 if opening.at > now + timedelta(seconds=patience_s):
-                    waiters.begin_wait(group, job_id, opening)
+                    waiters.begin_wait(group, job_id, opening, self.limits.zone)
                 return Scheduled(opening.at, opening.why)
             if own is not None and job_id is not None:
                 waiters.end_wait(job_id)
@@ -374,7 +374,7 @@ class RateLimiter:
                 schedule.append(opening.at)
                 if abs(opening.at - permit.at) > MIN_RESCHEDULE:
                     UPDATE_PERMIT.run({"at": opening.at, "why": opening.why}, permit.permit_id)
-                    waiters.begin_wait(group, permit.job_id, opening)
+                    waiters.begin_wait(group, permit.job_id, opening, self.limits.zone)
 
 
 def _last_seen(rows: Rows, default: datetime) -> datetime:

@@ -8,7 +8,9 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Any, Final
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
+from domain.clock import format_time_of_day
 from domain.job.states import JobState
 from domain.job.waiting import ACCOUNT
 from domain.ratelimit.account import SHARED, Account
@@ -156,7 +158,7 @@ def _group_status(
         waiting.count(),
         None if first is None else first.at,
         learned,
-        _explain(row, windows, learned, first, now),
+        _explain(row, windows, learned, first, now, limits.zone),
         _hold_up(group, row, account, now),
     )
 
@@ -183,11 +185,14 @@ def _lower_limit(learned: Learned, windows: Sequence[Rate]) -> Learned | None:
     return None if is_covered else learned
 
 
-def _explain_learned(learned: Learned, now: datetime) -> str:
-    limit = f"{learned.ceiling} per {learned.window_s} s, learned from HTTP 429 at {learned.cut_at:%H:%M:%S} UTC"
+def _explain_learned(learned: Learned, now: datetime, zone: ZoneInfo) -> str:
+    assert learned.cut_at is not None
+    cut_at = format_time_of_day(learned.cut_at, zone)
+    limit = f"{learned.ceiling} per {learned.window_s} s, learned from HTTP 429 at {cut_at}"
     if learned.held_rate(now) is None:
         return f"testing for a limit above {limit}"
-    return f"reduced to {limit}; next test for a higher limit at {learned.retest_at:%H:%M:%S} UTC"
+    assert learned.retest_at is not None
+    return f"reduced to {limit}; next test for a higher limit at {format_time_of_day(learned.retest_at, zone)}"
 
 
 def _explain(
@@ -196,19 +201,19 @@ def _explain(
     learned: Learned | None,
     first: Permit | None,
     now: datetime,
+    zone: ZoneInfo,
 ) -> str:
     text = " and ".join(describe_rate(rate) for rate in windows)
     if learned is not None:
-        text = f"{_explain_learned(learned, now)}; configured: {text}"
+        text = f"{_explain_learned(learned, now, zone)}; configured: {text}"
     if row.broken_at is not None and row.probe_at is not None:
-        probe = "testing now" if row.probe_at <= now else f"next test at {row.probe_at:%H:%M:%S} UTC"
-        text += (
-            f"; circuit breaker open since {row.broken_at:%H:%M:%S} UTC ({probe}): {str(row.broken_why).rstrip('.')}"
-        )
+        probe = "testing now" if row.probe_at <= now else f"next test at {format_time_of_day(row.probe_at, zone)}"
+        since = format_time_of_day(row.broken_at, zone)
+        text += f"; circuit breaker open since {since} ({probe}): {str(row.broken_why).rstrip('.')}"
     if row.paused_until is not None and row.paused_until > now:
-        text += f"; paused until {row.paused_until:%H:%M:%S} UTC at the provider's request"
+        text += f"; paused until {format_time_of_day(row.paused_until, zone)} at the provider's request"
     if first is not None:
-        text += f"; next permit at {first.at:%H:%M:%S} UTC" + (f" ({first.why})" if first.why else "")
+        text += f"; next permit at {format_time_of_day(first.at, zone)}" + (f" ({first.why})" if first.why else "")
     return text
 
 
@@ -225,7 +230,7 @@ def _hourly_status(row: RateLimitState, limits: Limits, account: Account, now: d
     current = account.limits.hourly
     learned = _lower_limit(account.learned[SHARED], current)
     used = [(rate, _count_calls(rate, None, now)) for rate in dict.fromkeys(account.shared_windows(now))]
-    parts = [] if learned is None else [_explain_learned(learned, now)]
+    parts = [] if learned is None else [_explain_learned(learned, now, limits.zone)]
     if used:
         parts.append(" and ".join(f"{count} of {describe_rate(rate)} used" for rate, count in used))
     if any(count >= rate.count for rate, count in used):

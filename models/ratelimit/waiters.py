@@ -5,7 +5,9 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import Any, Final
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
+from domain.clock import format_time_of_day
 from domain.job.states import AttemptState, JobState
 from domain.ratelimit.policy import EndpointGroup, Opening
 from models.db.compiled_queries import Prepared
@@ -55,9 +57,10 @@ def reschedule_job(group: EndpointGroup, job_id: UUID | None, at: datetime, **co
         Attempt.update(due_at=at).where(Attempt.job == job_id, Attempt.due_at.is_null(False)).execute()
 
 
-def begin_wait(group: EndpointGroup, job_id: UUID | None, opening: Opening) -> None:
+def begin_wait(group: EndpointGroup, job_id: UUID | None, opening: Opening, zone: ZoneInfo) -> None:
     """Make a job due when its permit is, and say in its message why it waits."""
-    message = f"Waiting until {opening.at:%H:%M:%S} UTC for a permit to call the provider ({group}): {opening.why}"
+    until = format_time_of_day(opening.at, zone)
+    message = f"Waiting until {until} for a permit to call the provider ({group}): {opening.why}"
     reschedule_job(group, job_id, opening.at, **message_columns(message, RATE_LIMITED))
 
 

@@ -73,15 +73,21 @@ def _notes_of(budget: Mapping[str, Any], budgets: Sequence[Mapping[str, Any]], z
     members = budget["users"] or budget["tenants"]
     if members and members["active"]:
         yield _describe_members(budget, members, budgets)
+    if budget["extra_until"] and not _has_default_increase(budget, budgets):
+        yield _describe_increase(budget, zone)
     if budget["inherited"]:
         return
     if budget["note"]:
         yield budget["note"]
-    if budget["extra_until"]:
-        yield _describe_increase(budget, zone)
     exhausted_at = budget["forecast"]["reaches_limit_at"]
     if exhausted_at and not budget["note"]:
         yield f"At the current rate, the budget runs out around {_format_time(exhausted_at, zone)}."
+
+
+def _has_default_increase(budget: Mapping[str, Any], budgets: Sequence[Mapping[str, Any]]) -> bool:
+    """True if a budget's increase is a copy of its default's, which has the note about it."""
+    default = str(parse_budget_key(budget["budget"]).default)
+    return any(other["budget"] == default and other["extra_until"] == budget["extra_until"] for other in budgets)
 
 
 def _describe_members(

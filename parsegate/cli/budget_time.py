@@ -1,4 +1,4 @@
-"""Shows when a waiting job starts in the budget's time zone, as the job's own message does."""
+"""Shows a time in the budget's time zone, as the server's messages beside it do."""
 
 from __future__ import annotations
 

@@ -65,6 +65,8 @@ def _print_changes(page: Mapping[str, Any]) -> None:
 def _format_field(name: str, value: Any) -> str:
     if name == "usd":
         return format_dollars(value)
+    if name == "removed":
+        return name
     return f"{_format_value(value)} credits" if name == "credits" else f"{name} {_format_value(value)}"
 
 

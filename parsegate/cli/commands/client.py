@@ -13,6 +13,7 @@ import click
 from domain.errors import ParsegateError, ProviderRejected, RequestRejected
 from domain.job.states import JobState
 from domain.settings import Mode
+from parsegate.cli.budget_time import format_budget_time
 from parsegate.cli.commands.money import file_part, warn_of_keys
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.commands.submissions import FileSubmission, plan_submissions, quote_submissions
@@ -158,19 +159,15 @@ def _print_mode(response: Mapping[str, Any], as_json: bool) -> None:
     click.echo(f"{mode_name(response['mode'])} ({response['source']})")
     for endpoint in response["endpoints"]:
         if endpoint["state"] != "closed":
-            since, retry_at = _format_time(endpoint["since"]), _format_time(endpoint["next_try_at"])
+            since, retry_at = format_budget_time(endpoint["since"]), format_budget_time(endpoint["next_try_at"])
             problem = "The API key was rejected" if endpoint["is_key_rejected"] else "LlamaParse is unavailable"
             reason = sentence(f"{problem}: {endpoint['why']}")
             click.echo(
                 f"{endpoint['endpoint']}: circuit breaker open since {since}: {reason} Next attempt at {retry_at}."
             )
     if response["out_of_credits_until"] is not None:
-        until = _format_time(response["out_of_credits_until"])
+        until = format_budget_time(response["out_of_credits_until"])
         click.echo(f"The provider account is out of credits. Jobs are paused until {until}.")
-
-
-def _format_time(text: str) -> str:
-    return f"{text[:19].replace('T', ' ')} UTC"
 
 
 def print_warnings(jobs: Sequence[Mapping[str, Any]]) -> None:

@@ -28,8 +28,8 @@ SHORT_HASH_CHARS: Final = 12
 
 
 @click.command("sent")
-@click.option("--since", metavar="TIME", help="Start: an age (7d, 12h), a date, or a time with a UTC offset.")
-@click.option("--until", metavar="TIME", help="End: an age, a date (inclusive), or a time with a UTC offset.")
+@click.option("--since", metavar="TIME", help="Start: an age (7d, 12h), a date, or a time.")
+@click.option("--until", metavar="TIME", help="End: an age, a date (inclusive), or a time.")
 @click.option("--tenant", help="Filter by tenant. An admin token sees all tenants.")
 @click.option("--csv", "as_csv", is_flag=True, help="Print CSV.")
 @json_option

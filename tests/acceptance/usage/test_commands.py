@@ -134,7 +134,7 @@ def test_token_list_shows_scope_state_and_expiry(start_program: Start) -> None:
     output_of(start_program("token", "revoke", "--name", "old"))
     for number, expiry in enumerate(("90d", "12h", "2099-01-31T00:00:00Z")):
         output_of(start_program("token", "create", "--name", f"brief-{number}", "--scope", "read", "--expires", expiry))
-    for number, expiry in enumerate(("90", "0d", "tomorrow", "9999999d", "2099-01-31")):
+    for number, expiry in enumerate(("90", "0d", "soon", "9999999d", "2099-01-31T18:00")):
         refused = start_program("token", "create", "--name", f"bad-{number}", "--scope", "read", "--expires", expiry)
         assert re.search(f"--expires.*'{expiry}'", output_of(refused, 2))
     past = start_program("token", "create", "--name", "past", "--scope", "read", "--expires", "2020-01-31T00:00:00Z")

@@ -155,7 +155,7 @@ def test_usage_error_prints_one_line_and_exits_2(start_program: Start, arguments
 def test_server_rejection_prints_one_line_and_exits_1(run: Start) -> None:
     late = ("budget", "set", "--extra", "5", "--until", "2020-01-01T00:00:00Z")
     assert re.search("until|2020-01-01", output_of(run(*late), 1))
-    assert "since" in output_of(run("usage", "--since", "yesterday"), 1)
+    assert "since" in output_of(run("usage", "--since", "recently"), 1)
 
 
 @pytest.mark.parametrize(("name", "value"), [("PARSEGATE_PRICES", "fast=-1"), ("PARSEGATE_USD_PER_CREDIT", "NaN")])

@@ -2,6 +2,7 @@
 
 import json
 from datetime import datetime, time, timedelta
+from uuid import uuid4
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -9,11 +10,15 @@ from click.testing import CliRunner
 from structlog.testing import capture_logs
 
 from domain.job.states import JobState
+from domain.ratelimit.policy import EndpointGroup, configured_limits
 from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
+from models.ratelimit.limiter import RateLimiter
+from models.tables import Job
 from parsegate.cli import cli
 from parsegate_client import Client
 from tests.support.database import KINDS
+from tests.support.money import create_job
 from tests.support.serving_site import site_of
 from tests.support.small_budget import submit
 
@@ -107,6 +112,9 @@ def test_an_increase_past_midnight_shows_its_total_in_the_servers_time_zone(site
     assert "Each of 2 days gets the whole increase: $40.00 in total." in output
     assert "UTC" not in output
 
+    budget(site, "set", "5", "--budget", "each-tenant")
+    assert "$6.00 in total" in budget(site, "set", "--extra", "3", "--until", "tomorrow", "--budget", "tenant:acme")
+
 
 def test_a_forecast_stays_within_the_daily_limit(site):
     budget(site, "set", "0.005")
@@ -127,3 +135,18 @@ def test_a_new_token_does_not_replace_a_budget_that_was_set_for_its_name(site):
     assert listed(site)["token:scans/day"]["limit_usd"] == 2
     assert admin.post("/v1/tokens", json=terms | {"budget_usd": 2}).status_code == 201
     assert admin.post("/v1/tokens", json=terms | {"budget_usd": 50}).status_code == 409
+
+
+def test_the_mode_and_the_rate_limits_name_times_in_the_budgets_zone(site):
+    admin = site.gateway.client(TokenScope.ADMIN)
+    assert admin.put("/v1/mode", json={"mode": "hybrid"}).json()["source"].endswith("JST")
+
+    assert admin.put("/v1/limits", json={"parse": "1/hour"}).status_code == 200
+    limiter = RateLimiter(configured_limits(site.world.services.settings), site.world.now)
+    job_id = create_job(site.world.now()).job_id
+    Job.update(state=JobState.RESERVED).execute()
+    limiter.finish(limiter.acquire(EndpointGroup.CREATE, uuid4()).permit_id)
+    limiter.acquire(EndpointGroup.CREATE, uuid4(), job_id)
+
+    assert "JST" in get_job(job_id).message
+    assert "JST" in admin.get("/v1/limits").text

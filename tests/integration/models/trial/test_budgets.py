@@ -21,7 +21,13 @@ from tests.support.world import world_of
 
 WITHOUT_KEY = Provider(DataSet.LIVE)
 OF_TOKEN = {"token:app/day": 9000}
-COPIED = {"each-user/day": 2_000_000, "tenant:Acme Ltd/month": 1000, "user:ada/day": None, "global/month": 500_000}
+COPIED = {
+    "each-user/day": 2_000_000,
+    "tenant:Acme Ltd/month": 1000,
+    "tenant:x/day": None,
+    "user:ada/day": None,
+    "global/month": 500_000,
+}
 
 
 @pytest.fixture(params=KINDS)
@@ -33,7 +39,7 @@ def site(request, simulator, tmp_path):
         create_token("app", TokenScope.SUBMIT, now=host_now())
         each_user = parse_budget_key("each-user/day")
         set_budget(each_user, Millicredits(2_000_000), initiator="test", now=host_now(), zone=ZONE, usd=Decimal("2.50"))
-        credits_of = {"tenant:Acme Ltd/month": 1, "user:ada": None, "tenant:x": None, "token:app": 9}
+        credits_of = {"tenant:Acme Ltd/month": 1, "user:ada": None, "tenant:x": None, "token:x": None, "token:app": 9}
         for name, credits in (credits_of | {"global/day": 40, "global/month": 500}).items():
             limit(parse_budget_key(name), credits)
         reserve_credits(1, user_id="11111111-2222-4333-8444-555555555555")
