@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -90,7 +91,7 @@ def _print_deliveries(items: Sequence[Mapping[str, Any]]) -> None:
     if not items:
         click.echo("No deliveries found.")
         return
-    from parsegate.cli.tables import print_rows
+    from parsegate.cli.tables import print_rows, printable
 
     rows = [
         {
@@ -101,11 +102,13 @@ def _print_deliveries(items: Sequence[Mapping[str, Any]]) -> None:
             "tenant": item["tenant"] or "-",
             "attempts": item["tries"],
             "to": item["url"],
-            "last error": item["last_error"] or "",
         }
         for item in items
     ]
-    print_rows(rows, wrap={"document", "to", "last error"}, optional=["last error", "attempts", "event"])
+    print_rows(rows, wrap={"document", "to"}, optional=["attempts", "event"])
+    errors = Counter((item["url"], item["last_error"]) for item in items if item["last_error"])
+    for (url, error), count in errors.items():
+        click.echo(printable(f"{count:,} to {url}: {error}"))
     if any(item["failing"] for item in items):
         click.echo("To send the failing ones now, run 'parsegate webhooks redeliver --all'.")
 

@@ -228,6 +228,7 @@ def test_webhook_commands_show_rejections_and_failed_deliveries(start_program: S
     assert delivery["last_error"]
     listed = output_of(start_program("webhooks", "deliveries", "--state", "failed", environment={"COLUMNS": "120"}))
     assert re.search(r"failing +a\.txt +default", listed)
+    assert f"1 to {delivery['url']}: " in listed
     assert delivery["delivery_id"] in output_of(start_program("webhooks", "redeliver", delivery["delivery_id"]))
     assert "Skipped 1 " in output_of(start_program("webhooks", "redeliver", "--all"), 1)
     [endpoint] = json.loads(output_of(start_program("webhooks", "endpoints", "--json")))
