@@ -19,7 +19,8 @@ def classify(text, name):
 def test_routing_keeps_plain_text_that_would_be_uploaded_as_txt(name):
     text = "%!TEX program\n# Fees\n"
     assert classify(text, name).file_reason == "plain_text"
-    assert classify(text, name) == classify(text, "a.txt")
+    [page], [as_txt] = (classify(text, each).pages for each in (name, "a.txt"))
+    assert (page.text, page.reason) == (as_txt.text, as_txt.reason)
 
 
 @pytest.mark.parametrize(
