@@ -56,9 +56,10 @@ def completeness(
 
 def remaining_pages_warning(remaining: PageSet) -> str:
     """The warning for a truncated result whose missing pages a retry would add."""
+    verb, pronoun = ("is", "this") if len(remaining) == 1 else ("are", "these")
     return (
-        f"The result is truncated: it lacks {remaining.describe_with_noun()}. If the job has ended, retry it to "
-        "pay for only what is missing."
+        f"The result is truncated: {remaining.describe_with_noun()} {verb} not parsed. If the job has ended, retry it "
+        f"to pay for only {pronoun}."
     )
 
 

@@ -16,6 +16,8 @@ from domain.job.coverage import has_readable_result, remaining_pages, retryable_
 from domain.job.fallback import is_fallback
 from domain.job.local_kinds import has_local_kind
 from domain.job.local_only import has_local_only_tag
+from domain.job.long_sheets import has_long_sheet
+from domain.job.non_documents import is_non_document
 from domain.job.states import FINAL, JobState
 from domain.job.submission import NO_USER
 from domain.ratelimit.policy import configured_limits
@@ -141,6 +143,7 @@ class JobPage(Page):
             "may_delete": may_change and is_own,
             "may_cancel": may_change and is_own and state not in FINAL,
             "may_retry": may_retry,
+            "advises_options": has_long_sheet(job) or is_non_document(job),
             "may_upload": not is_never_uploaded and (may_retry if job.is_kept_local else may_resubmit and has_fallback),
             "retry_id": last.job_id if last.redoes and last.job_id != source.job_id else None,
         }

@@ -129,3 +129,20 @@ def test_a_retry_that_was_reviewed_as_local_is_not_uploaded_after_a_switch(site,
     answer = visitor.post(path, hidden_fields(review))
 
     assert ("meant to be free" in answer.text, Job.select().count()) == (True, 1)
+
+
+def test_the_retry_of_missing_pages_prices_only_those(site, visitor):
+    job = site.world.run_until(submit(site))
+    Job.update(failed_pages=[2]).where(Job.job_id == job.job_id).execute()
+
+    assert "3 credits" in visitor.http.get(f"/dashboard/jobs/{job.job_id}/retry").text
+    assert Job.select().count() == 1
+
+
+def test_a_file_that_the_dashboard_cannot_upload_names_the_command_that_can(site, visitor):
+    withheld = site.world.run_until(submit(site, "a.json", b'{"key": "value"}', documents_only="true"))
+    paid = site.world.run_until(submit(site))
+
+    pages = [visitor.http.get(f"/dashboard/jobs/{job.job_id}").text for job in (withheld, paid)]
+
+    assert ['id="options-help"' in page for page in pages] == [True, False]

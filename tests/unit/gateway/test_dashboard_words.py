@@ -5,6 +5,7 @@ import pytest
 from domain.errors import PERMANENT_FAILURES, TRANSIENT_FAILURES
 from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.page_classes import PageReason
+from domain.job.page_sets import PageSet
 from domain.job.routing import Unrouted
 from domain.job.states import FROM_LOCAL_PARSER, AttemptState, JobState, Provenance
 from domain.money.pricing import TIERS
@@ -81,3 +82,8 @@ def test_codes_with_a_status_or_from_another_version_are_readable():
 )
 def test_limits_are_described_in_words(value, expected):
     assert describe_limit(value) == expected
+
+
+@pytest.mark.parametrize(("pages", "text"), [("4", "page 4"), ("3,7-9", "pages 3, 7-9")])
+def test_one_missing_page_is_named_in_the_singular(pages, text):
+    assert PageSet.parse(pages).describe_with_noun() == text
