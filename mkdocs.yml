@@ -26,6 +26,7 @@ nav:
       - guides/pipeline.md
       - guides/apps.md
       - guides/spending.md
+      - guides/customers.md
       - guides/routing.md
       - guides/without-a-key.md
       - guides/go-live.md

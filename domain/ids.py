@@ -22,6 +22,8 @@ UUID_TEXT: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 DEFAULT_TENANT: Final = "default"
 NO_USER: Final = UUID(int=0)
 """The `user_id` of submissions that have none."""
+DELETED_USER: Final = "deleted"
+"""Stands for the id of each user of a deleted tenant."""
 MAX_ID_CHARS: Final = 128
 ID_RULE: Final = f"a string of 1 to {MAX_ID_CHARS} characters without control characters"
 PLAIN_TEXT_PATTERN: Final = r"^[^\u0000-\u001f\u007f-\u009f]+$"

@@ -41,6 +41,7 @@ from gateway.v1.admin.deliveries import BacklogRedelivery, Deliveries, EndpointE
 from gateway.v1.admin.limits import LimitsResource
 from gateway.v1.admin.metrics import Metrics
 from gateway.v1.admin.operations import Healthz, ModeResource, Readyz
+from gateway.v1.admin.tenants import TenantResource
 from gateway.v1.admin.tokens import TokenItem, Tokens
 from gateway.v1.documents.actions import JobCancel, JobCancelUnsent, JobRetry
 from gateway.v1.documents.batches import BatchCancel, Batches, BatchItem
@@ -192,6 +193,7 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/v1/dead-letters/{letter_id}/replay": DeadLetterReplay(dependencies),
         "/v1/tokens": Tokens(dependencies),
         "/v1/tokens/{token_id:uuid}": TokenItem(dependencies),
+        "/v1/tenants/{name:path}": TenantResource(dependencies),
         "/v1/audit": Audit(dependencies),
         "/v1/quote": Quotes(dependencies, counting),
         "/v1/local-choices": LocalChoices(dependencies),

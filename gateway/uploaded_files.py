@@ -53,7 +53,7 @@ class UploadedFiles(Service):
 
     def delete(self, file_id: UUID | None, bearer: Bearer) -> None:
         """Delete a file. Blocks, and raises `NotFound`, or a 403 `Problem` for another user's file."""
-        file = get_file(file_id, bearer.tenant_reach)
+        file = get_file(file_id, bearer.reach)
         check_user(file.user_id, bearer)
         self._store.delete(file.path)
         delete_file(file)

@@ -174,6 +174,21 @@ class Change(Base):
     after = JSONField(null=True)
 
 
+class TenantDeletion(Base):
+    """A tenant's latest deletion (`models.tenants.deletions`). `due_at` is set until it has finished."""
+
+    tenant = TextField(primary_key=True)
+    asked_at = UtcField()
+    asked_by = TextField()
+    step = TextField()
+    awaited_rewrite = BigIntegerField(null=True)
+    """The number of the rewrite of SQLite's file that removes the traces of the steps so far."""
+    due_at = OptionalUtcField()
+    waits_for = TextField(null=True)
+    """What holds it up, for people."""
+    finished_at = OptionalUtcField()
+
+
 class IdempotencyKey(Base):
     """An `Idempotency-Key` and the request that it was first used with.
 

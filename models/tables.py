@@ -39,6 +39,7 @@ from models.service_tables import (
     Setting,
     SettledSum,
     StorageChange,
+    TenantDeletion,
     Token,
     UsageChange,
     UsageEntry,
@@ -502,7 +503,7 @@ class BudgetWindow(Base):
 
 
 class LedgerEntry(Base):
-    """One change to a budget window's balances. Append-only; the schema enforces the rules too."""
+    """One change to a budget window's balances. The schema keeps it append-only, apart from a tenant's deletion."""
 
     attempt_id: UUID
     entry_id = BigAutoField()
@@ -664,6 +665,6 @@ TABLES = (
     *(Permit, PastCall, PastMessage, RateLimitState),
     *(RejectedWebhook, RejectionCount),
     *(UploadFile, CompatibleApiCall, JobWebhook),
-    *(Erasure, ErasedItem, PendingWrite, StorageChange),
+    *(Erasure, ErasedItem, PendingWrite, StorageChange, TenantDeletion),
     *(ReplacedSubmission, LocalChoice, Batch, Endpoint, Change, IdempotencyKey),
 )

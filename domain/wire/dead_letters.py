@@ -148,6 +148,12 @@ def read_refused(letter: DeadLetter) -> RefusedSubmission:
     return RefusedSubmission(letter, owner)
 
 
+def tenant_of_submission(letter: DeadLetter) -> str | None:
+    """The tenant that a submission names, even if it is invalid."""
+    tenant = _readable_fields(letter.body).get("tenant")
+    return tenant if isinstance(tenant, str) else None
+
+
 def _readable_fields(body: bytes) -> dict[str, Any]:
     """Return a submission's fields. Parsing is lenient, so that the sender of invalid JSON is notified too."""
     try:

@@ -203,9 +203,7 @@ class FileItem(Resource):
         Raises:
             NotFound: 404.
         """
-        resp.media = FileResponse.from_file(
-            await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant_reach)
-        )
+        resp.media = FileResponse.from_file(await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).reach))
 
     @requires(TokenScope.SUBMIT)
     @operation("deleteFile", {204: NO_CONTENT}, errors=(403, 404))
@@ -240,7 +238,7 @@ class FileContent(Resource):
             NotFound: 404.
             Problem: 422.
         """
-        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant_reach)
+        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).reach)
         seconds = LIFETIME.parse(req)
         expires_at = self._host_clock() + timedelta(seconds=seconds)
         url = self._links.sign(req, "file", file.file_id, expires_at)

@@ -136,7 +136,7 @@ class OcrFile(Resource):
     @operation("getOcrFile", {200: json_response(OcrFileDetails)}, errors=(404,))
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, file_id: str) -> None:
         """Get an uploaded file's name, size and expiry."""
-        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant_reach)
+        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).reach)
         resp.media = OcrFileDetails(**OcrFileResponse.from_file(file).to_json(), deleted=False)
 
     @requires(TokenScope.SUBMIT)
@@ -166,6 +166,6 @@ class OcrFileUrl(Resource):
 
         `POST /v1/ocr` recognizes the URL and reads the file without fetching it.
         """
-        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant_reach)
+        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).reach)
         expires_at = self._host_clock() + timedelta(hours=EXPIRY.parse(req))
         resp.media = OcrFileUrlResponse(url=self._links.sign(req, links.FILE, file.file_id, expires_at))

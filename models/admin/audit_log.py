@@ -1,4 +1,4 @@
-"""The append-only audit log of administrative changes."""
+"""The audit log of administrative changes. Entries are never removed, but a tenant's deletion blanks its ids."""
 
 from __future__ import annotations
 
@@ -30,6 +30,7 @@ class ChangeKind(StrEnum):
     DELIVERY_RESENT = "delivery.sent_again"
     DOCUMENT_DELETED = "document.deleted"
     DOCUMENT_LOCAL_ONLY = "document.local_only"
+    TENANT_DELETED = "tenant.deleted"
     RESTORED = "database.restored"
     STORE_ACCEPTED = "store.accepted"
     ORPHAN_JOB = "provider.stray_job"

@@ -22,6 +22,7 @@ from domain.reach import EVERYTHING, Reach
 from models.admin.audit_log import OPERATOR, ChangeKind, record_change
 from models.db.database import reading, transaction
 from models.service_tables import Token
+from models.tenants.closure import check_not_being_deleted
 
 PREFIX: Final = "pg_"
 LAST_USED_PRECISION: Final = timedelta(minutes=1)
@@ -96,12 +97,14 @@ def create_token(
     """Create a token and return it. It cannot be retrieved later.
 
     Raises RequestRejected if the name is taken or contains a slash, if `expires_at` is in the past, or if a private
-    token has no user or the admin scope.
+    token has no user or the admin scope. Raises RequestConflict if the tenant is being deleted.
     """
     _check_name(name)
     _check_expiry(expires_at, now)
     if is_private:
         check_private(scope, user_id)
+    if scope is not TokenScope.ADMIN:
+        check_not_being_deleted(tenant)
     token = PREFIX + secrets.token_urlsafe(32)
     try:
         with transaction():

@@ -30,6 +30,7 @@ from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import create_first_job, create_job
 from models.storage.usage import check_not_full, enforce_quota
 from models.tables import Document, History, Job
+from models.tenants.closure import check_not_being_deleted
 
 
 @dataclass(frozen=True)
@@ -78,9 +79,10 @@ def accept_submission(
 
     Raises:
         RequestConflict: the `document_id` was deleted, or belongs to a different submission that cannot be corrected.
-            Also if the submission has `only_if_local`, and its job would not be local.
+            Also if it has `only_if_local`, and its job would not be local, or if its tenant is being deleted.
         StorageQuotaExceeded: `quotas` leaves no room for the file.
     """
+    check_not_being_deleted(submission.tenant)
     document_id = placeholder_id or submission.document_uuid
     content_sha256 = content.sha256 if content else None
     document_columns = _document_columns(submission, document_id, content_sha256)

@@ -11,6 +11,7 @@ from peewee import SQL, Case, Select, Value, fn
 
 from domain.ids import CallerId
 from domain.money.budgets import BudgetKey, BudgetScope, Window
+from models.service_tables import TenantDeletion
 from models.tables import Attempt, BudgetWindow, Document, Job, LedgerEntry
 
 
@@ -23,6 +24,8 @@ def backfill_windows(keys: Sequence[BudgetKey], window: Window, now: datetime) -
     in_scope = budget.is_null(False)
     if keys[0].scope is BudgetScope.USER:
         in_scope &= Document.user_id.in_([UUID(key.internal_subject) for key in keys])  # This has an index.
+    if keys[0].scope is BudgetScope.TENANT or keys[0].tenant:
+        in_scope &= _is_of_current_tenant()
     reservations = _reservations().where(in_scope).select_extend(fn.MAX(budget).alias("budget"))
     _post_amounts(reservations.alias("taken"), window, "reserve", now)
     _store_totals(keys, window)
@@ -49,8 +52,17 @@ def users_with_spending(window: Window) -> set[tuple[str, CallerId]]:
     return {
         (tenant, external_id or user_id)
         for attempts in (_reservations(), _bills(window))
-        for tenant, user_id, external_id in attempts.select(*columns).group_by(*columns).tuples()
+        for tenant, user_id, external_id in attempts.select(*columns)
+        .where(_is_of_current_tenant())
+        .group_by(*columns)
+        .tuples()
     }
+
+
+def _is_of_current_tenant() -> Any:
+    """An SQL condition that leaves out deleted tenants: their budgets stay away, and a reused name starts from zero."""
+    is_after_job = TenantDeletion.finished_at.is_null() | (TenantDeletion.finished_at >= Job.created_at)
+    return ~fn.EXISTS(TenantDeletion.select(Value(1)).where(TenantDeletion.tenant == Job.tenant, is_after_job))
 
 
 def _reservations() -> Any:

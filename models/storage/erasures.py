@@ -27,9 +27,10 @@ from models.jobs.records import lock_document, message_columns
 from models.outbox.deliveries import EVENTS
 from models.recovery.orphans import find_orphans
 from models.storage import partial_results
-from models.storage.purge import needs_purging, next_rewrite, purge
+from models.storage.purge import ROUTINE_PAUSE, needs_purging, next_rewrite, purge
 from models.storage.store import Store
 from models.tables import Delivery, Document, ErasedItem, Erasure, History, Job, JobWebhook
+from models.tenants.closure import is_being_deleted
 
 DELETED_MESSAGE: Final = "its document was deleted"
 FIRST_RETRY: Final = timedelta(seconds=60)
@@ -80,12 +81,27 @@ def open_erasure(document_id: UUID, *, initiator: str, why: str, now: datetime, 
     """Delete a document: cancel its unfinished jobs and hide it. Idempotent."""
     with transaction():
         if (document := lock_document(document_id)).deleted_at is None:
-            for job in _lock_unfinished_jobs(document_id):
-                cancel_job(job.job_id, initiator=initiator, now=now, instance=instance, exchange=exchange)
+            _cancel_jobs(document_id, initiator=initiator, now=now, instance=instance, exchange=exchange)
             record_change(ChangeKind.DOCUMENT_DELETED, str(document.given_id), initiator=initiator, now=now, after=why)
             _delete(document_id, initiator=initiator, why=why, now=now, is_routine=False)
         else:
             _expedite(document_id, now)
+
+
+def open_held_erasure(
+    document_id: UUID, *, initiator: str, why: str, now: datetime, due_at: datetime, instance: str
+) -> None:
+    """Like `open_erasure`, for one of many: the erasure waits until `due_at`, and the audit log gets no entry."""
+    with transaction():
+        if lock_document(document_id).deleted_at is None:
+            _cancel_jobs(document_id, initiator=initiator, now=now, instance=instance, exchange=False)
+            _blank(document_id, now)
+            Erasure.create(document=document_id, asked_at=now, asked_by=initiator, why=why, due_at=due_at)
+
+
+def _cancel_jobs(document_id: UUID, *, initiator: str, now: datetime, instance: str, exchange: bool) -> None:
+    for job in _lock_unfinished_jobs(document_id):
+        cancel_job(job.job_id, initiator=initiator, now=now, instance=instance, exchange=exchange)
 
 
 def _expedite(document_id: UUID, now: datetime) -> None:
@@ -143,14 +159,15 @@ def _blank(document_id: UUID, now: datetime) -> None:
         replaced_filename=None,
     ).where(Job.document == document_id).execute()
     end_sharing(Job.document == document_id, now)
-    _blank_texts(document_id)
+    blank_texts([document_id])
 
 
-def _blank_texts(document_id: UUID) -> None:
-    """Blank the free text about a document: an error may quote its name, URL or content in any form."""
-    Job.update(**message_columns(DELETED_MESSAGE), warnings=None).where(Job.document == document_id).execute()
+def blank_texts(document_ids: Sequence[UUID]) -> None:
+    """Blank the free text about documents: an error may quote a name, URL or content in any form."""
+    is_own = Job.document.in_(document_ids)
+    Job.update(**message_columns(DELETED_MESSAGE), warnings=None).where(is_own).execute()
     History.update(why=DELETED_MESSAGE).where(
-        History.job_id.in_(_job_ids(document_id)), History.why != DELETED_MESSAGE
+        History.job_id.in_(Job.select(Job.job_id).where(is_own)), History.why != DELETED_MESSAGE
     ).execute()
 
 
@@ -324,6 +341,10 @@ def purge_database(document_id: UUID, now: datetime) -> bool:
             rewrite = next_rewrite()
             Erasure.update(awaited_rewrite=rewrite).where(Erasure.document == document_id).execute()
         _blank_remaining(document_id)
+        if is_being_deleted(erasure.document.tenant):
+            # The tenant's deletion rewrites the database once for all of its documents, and finishes their erasures.
+            postpone_erasure(document_id, now + ROUTINE_PAUSE, why="Waiting for the deletion of its tenant.")
+            return False
     delay = purge(rewrite, now, is_routine=erasure.is_routine)
     if delay is None:
         return True
@@ -348,7 +369,7 @@ def _blank_remaining(document_id: UUID) -> None:
     # Unsettled attempts needed the options until now.
     Job.update(options={}).where(Job.document == document_id).execute()
     # Again: a call that was in flight at the deletion may have recorded an error since.
-    _blank_texts(document_id)
+    blank_texts([document_id])
 
 
 def finish_erasure(document_id: UUID, now: datetime) -> bool:

@@ -51,6 +51,13 @@ def get_file(file_id: UUID | None, reach: Reach) -> UploadFile:
     return found
 
 
+def find_file_ids(sha256: str | None, reach: Reach) -> Sequence[UUID]:
+    """Return the ids of the files with this content, oldest first. `reach` must name a tenant."""
+    query = UploadFile.select(UploadFile.file_id).where(UploadFile.sha256 == sha256, *_conditions(FileFilter(reach)))
+    with reading():
+        return list(query.order_by(UploadFile.created_at).scalars())
+
+
 def delete_file(file: UploadFile, *, has_expired: bool = False) -> None:
     """Delete a file's row. The caller deletes its content; documents created from it have their own copies."""
     with transaction():

@@ -56,6 +56,7 @@ COMMAND_GROUPS: Final = {
         "submit": LazyCommand("commands.client", "submit", "Submit documents for parsing."),
         "result": LazyCommand("commands.result", "result", "Print a job's result, or save its files."),
         "token": LazyCommand("commands.operate", "token", "Create, list and revoke API tokens."),
+        "tenant": LazyCommand("commands.tenant", "tenant", "Delete a tenant's data."),
         "mode": LazyCommand("commands.client", "mode", "Show or set the mode: real, local or hybrid."),
         "limits": LazyCommand("commands.limits", "limits", "Show or set the rate limits for provider calls."),
         "sent": LazyCommand("commands.sent", "sent", "List the files that were uploaded to LlamaParse."),

@@ -27,6 +27,7 @@ class Site:
     sdk: LlamaCloud
     http: httpx.Client
     folder: Path
+    database_url: str
 
     def wait(self, job_id):
         return self.world.run_until(get_job(uuid_of(job_id)))
@@ -51,7 +52,7 @@ def site_of(simulator, folder, provider_url=None, kind="sqlite", **variables):
     settings = settings_of(
         PARSEGATE_MODE="real", LLAMA_CLOUD_API_KEY=KEY, PARSEGATE_DAILY_BUDGET_USD="unlimited", **address
     )
-    with state_of(kind, folder), world_of(simulator, folder, **address) as world:
+    with state_of(kind, folder) as url, world_of(simulator, folder, **address) as world:
         publisher = RecordingPublisher(enqueued=world.queue)
         with running_gateway(
             folder / "store", settings=settings, publisher=lambda _: publisher, clock=world.now
@@ -59,7 +60,8 @@ def site_of(simulator, folder, provider_url=None, kind="sqlite", **variables):
             token = gateway.token(TokenScope.SUBMIT)
             gateway.http.headers["Authorization"] = f"Bearer {token}"
             with Provider(gateway.url, simulator.base_url, token).sdk() as sdk:
-                yield Site(world, gateway, Provider(simulator.base_url, simulator.base_url), sdk, gateway.http, folder)
+                provider = Provider(simulator.base_url, simulator.base_url)
+                yield Site(world, gateway, provider, sdk, gateway.http, folder, url)
 
 
 def changing_results(change):

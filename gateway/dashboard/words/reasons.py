@@ -66,6 +66,7 @@ REASONS: Final[Mapping[str, str]] = {
     "order_conflict": "Id already used",
     "order_refused": "Invalid request",
     "stays_local": "Document stays local",
+    "tenant_being_deleted": "Tenant is being deleted",
     "token_name_taken": "Token name already used",
     "unknown_limit": "Unknown rate limit",
     # Parsegate

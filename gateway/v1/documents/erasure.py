@@ -22,6 +22,7 @@ from gateway.resource import Resource, Service, operation, requires
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, TokenScope
 from models.storage.erasures import get_erasure, list_removals, open_erasure, remaining_at_provider, remove_stored
+from models.storage.files import find_file_ids
 from models.tables import Erasure, Job
 
 PENDING_AT_PROVIDER: Final = "Deletion at the provider is pending."
@@ -38,7 +39,10 @@ class RemovedItemResponse(ResponseModel):
 
 
 class ErasureResponse(ResponseModel):
-    """A deletion record. Until the deletion is complete, `finished_at` is null and `waits_for` says why."""
+    """A deletion record. Until the deletion is complete, `finished_at` is null and `waits_for` says why.
+
+    `uploaded_file_ids` are the SDK's or OCR API's uploads of the same file. They stay until they are deleted too.
+    """
 
     job_id: Id
     document_id: GivenId
@@ -49,9 +53,10 @@ class ErasureResponse(ResponseModel):
     due_at: Time | None
     waits_for: str | None
     removed: list[RemovedItemResponse]
+    uploaded_file_ids: list[Id]
 
     @classmethod
-    def from_erasure(cls, job: Job, erasure: Erasure) -> Self:
+    def from_erasure(cls, job: Job, erasure: Erasure, bearer: Bearer) -> Self:
         return cls(
             job_id=job.job_id,
             document_id=job.document.given_id,
@@ -70,6 +75,7 @@ class ErasureResponse(ResponseModel):
                 )
                 for item in list_removals(job.document_id)
             ],
+            uploaded_file_ids=list(find_file_ids(job.document.content_sha256, bearer.reach.narrowed_to(job.tenant))),
         )
 
 
@@ -94,7 +100,7 @@ class Eraser(Service):
         job, erasure = await run_in(self._pool, self._delete, job_id, bearer_of(req))
         if erasure.due_at is not None:
             await self._dependencies.enqueue("erase_document", document_id=job.document_id)
-        return await run_in(self._pool, ErasureResponse.from_erasure, job, erasure)
+        return await run_in(self._pool, ErasureResponse.from_erasure, job, erasure, bearer_of(req))
 
     def _delete(self, job_id: UUID, bearer: Bearer) -> tuple[Job, Erasure]:
         job = visible_or_deleted_job(job_id, bearer)
@@ -131,7 +137,7 @@ class JobErasure(Resource):
 
 def _view(job_id: UUID, bearer: Bearer) -> ErasureResponse:
     job = visible_or_deleted_job(job_id, bearer)
-    return ErasureResponse.from_erasure(job, _erasure_of(job))
+    return ErasureResponse.from_erasure(job, _erasure_of(job), bearer)
 
 
 def _erasure_of(job: Job) -> Erasure:

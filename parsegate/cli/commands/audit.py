@@ -32,7 +32,7 @@ def audit(what: str | None, limit: int, before: int | None, as_json: bool) -> No
 
     Kinds are budget.limit, budget.increase, mode, limit, token.created, token.changed, token.revoked,
     secret_key.rotated, drift.explained, endpoint.enabled, delivery.sent_again, document.deleted, document.local_only,
-    database.restored, store.accepted, provider.stray_job, dead_letter.replayed and dead_letter.dropped.
+    tenant.deleted, database.restored, store.accepted, provider.stray_job, dead_letter.replayed and dead_letter.dropped.
 
     Example: parsegate audit --what budget.limit
     """

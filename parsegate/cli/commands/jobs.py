@@ -305,6 +305,8 @@ def _print_erasure(erasure: Mapping[str, Any]) -> None:
         click.echo(f"  in progress: {printable(erasure['waits_for'])}")
     else:
         click.echo(f"  finished at {format_time(erasure['finished_at'])}")
+    for file_id in erasure["uploaded_file_ids"]:
+        click.echo(f"  an upload of the same file remains, until DELETE /v1/files/{file_id}")
 
 
 def _print_job(job: Mapping[str, Any]) -> None:

@@ -65,7 +65,7 @@ def test_tutorial_commands_work_as_documented(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "page", ["README.md", *(f"docs/guides/{name}.md" for name in ("submit", "spending", "routing"))]
+    "page", ["README.md", *(f"docs/guides/{name}.md" for name in ("submit", "spending", "routing", "customers"))]
 )
 def test_examples_work_against_a_local_trial(page: str, tmp_path: Path) -> None:
     checkout(tmp_path)

@@ -63,7 +63,7 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
         ("malformed_limit", "unknown_limit", "field_ignored", "token_name_taken", "invalid_base64", "message_refused"),
         FIX_REQUEST,
     ),
-    **dict.fromkeys(("idempotency_key_reused", "not_in_result"), FIX_REQUEST),
+    **dict.fromkeys(("idempotency_key_reused", "not_in_result", "tenant_being_deleted"), FIX_REQUEST),
     **dict.fromkeys(("client_disconnected", "wait_timed_out", "attempt_open", "sent_just_now", "too_soon"), TRY_LATER),
     **dict.fromkeys(("no_slot", "closed_attempt"), WAIT),
     **dict.fromkeys(("no_secret_key", "setting_missing"), RUN_DOCTOR),

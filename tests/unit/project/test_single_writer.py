@@ -18,7 +18,7 @@ SHARED_COLUMNS = {
     "Job": {
         *("due_at", "tries", "message", "message_code", "waits_for", "estimate"),  # scheduling
         *("has_webhooks", "reader_format", "reader_finished", "warnings"),
-        *("erased_at", "user_metadata", "callback_url", "options", "partial_bytes"),  # erasure
+        *("erased_at", "user_metadata", "callback_url", "options", "partial_bytes", "tags"),  # erasure
         *("replaced_by", "replaced_filename", "simulated"),  # marks on earlier jobs, by a correction or an upgrade
     },
     "Attempt": {

@@ -1,0 +1,1 @@
+"""Deleting a tenant. `actors.scheduler.tenant_deletion` runs the steps in order."""

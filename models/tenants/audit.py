@@ -1,0 +1,94 @@
+"""Blanks a tenant's document ids, user ids and receivers in the audit log. The entries themselves stay."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any, Final
+from uuid import UUID
+
+from domain.errors import RequestRejected
+from domain.ids import DELETED_USER, internal_id, parse_caller_id
+from domain.money.budgets import BudgetScope, parse_budget_key
+from models.admin.audit_log import ChangeKind
+from models.db.database import reading, transaction
+from models.jobs.records import find_document, find_job
+from models.service_tables import Change
+from models.storage.erasures import DELETED_MESSAGE
+from models.tables import Delivery, Document, Erasure
+from models.tenants.contents import in_batches
+
+DELETED_URL: Final = "deleted"
+
+
+def blank_audit_log(tenant: str) -> Iterator[None]:
+    """Blank the entries, and yield after each batch. Call it while the documents still have their own ids."""
+    for changes in in_batches(Change.select(), Change.change_id):
+        with reading():
+            blanked = {change.change_id: _blanked_columns(change, tenant) for change in changes}
+        if any(blanked.values()):
+            with transaction():
+                for change_id, columns in blanked.items():
+                    if columns:
+                        Change.update(**columns).where(Change.change_id == change_id).execute()
+        yield
+
+
+def blank_receivers(tenant: str) -> None:
+    """Blank the URLs that only this tenant has used. Call it while its deliveries still have them."""
+    with reading():
+        changes = list(Change.select().where(Change.what == ChangeKind.ENDPOINT_ENABLED, Change.subject != DELETED_URL))
+    for change in changes:
+        address = change.subject.partition("?")[0]
+        users = Delivery.select(Delivery.tenant).where(Delivery.target.startswith(address)).distinct()
+        with reading():
+            is_own = list(users.scalars()) == [tenant]
+        if is_own:
+            with transaction():
+                Change.update(subject=DELETED_URL).where(Change.change_id == change.change_id).execute()
+
+
+def _blanked_columns(change: Change, tenant: str) -> dict[str, Any]:
+    """Return the new columns of an entry that is about the tenant, and none for any other."""
+    match change.what:
+        case ChangeKind.DOCUMENT_DELETED:
+            return _blank_deletion(change, tenant)
+        case ChangeKind.DOCUMENT_LOCAL_ONLY:
+            job = find_job(UUID(change.after.removeprefix("job ")))
+            return {"subject": str(job.document_id)} if job is not None and job.tenant == tenant else {}
+        case ChangeKind.DEAD_LETTER_REPLAYED | ChangeKind.DEAD_LETTER_DROPPED:
+            blanked = {**change.before, "document_id": None, "reason": DELETED_MESSAGE}
+            return {"before": blanked} if _is_own_letter(change.before, tenant) else {}
+        case ChangeKind.TOKEN_CREATED:
+            has_own_user = change.after.get("tenant") == tenant and change.after.get("user_id") is not None
+            return {"after": {**change.after, "user_id": DELETED_USER}} if has_own_user else {}
+        case ChangeKind.BUDGET_LIMIT | ChangeKind.BUDGET_INCREASE:
+            return _blank_budget(change, tenant)
+        case _:
+            return {}
+
+
+def _blank_deletion(change: Change, tenant: str) -> dict[str, Any]:
+    # Other tenants may have the same id, so the time tells whose entry this is.
+    query = Document.select(Document.document_id, Document.tenant).join(Erasure)
+    query = query.where(Document.external_id == change.subject, Erasure.asked_at == change.at)
+    return next(({"subject": str(document.document_id)} for document in query if document.tenant == tenant), {})
+
+
+def _is_own_letter(letter: dict[str, Any], tenant: str) -> bool:
+    if letter.get("job_id") is not None:
+        job = find_job(UUID(letter["job_id"]))
+        return job is not None and job.tenant == tenant
+    if letter.get("document_id") is not None:
+        document = find_document(internal_id(tenant, parse_caller_id(letter["document_id"])))
+        return document is not None and document.tenant == tenant
+    return False
+
+
+def _blank_budget(change: Change, tenant: str) -> dict[str, Any]:
+    try:
+        key = parse_budget_key(change.subject)
+    except RequestRejected:  # A long subject is stored without its end.
+        return {}
+    is_own_user = key.scope is BudgetScope.USER and key.tenant == tenant
+    return {"subject": str(replace(key, subject=DELETED_USER))} if is_own_user else {}

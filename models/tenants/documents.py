@@ -1,0 +1,98 @@
+"""Stops a tenant's work and deletes its files and documents. The generators yield after each batch.
+
+Every document is hidden and removed from the store at once. Its erasure is then held back, and released a few at a
+time, because it calls the provider and competes with other tenants' downloads.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from datetime import datetime, timedelta
+from typing import Final
+
+from domain.clock import Clock
+from domain.errors import RequestConflict
+from domain.job.states import FINAL, WAITING
+from models.db.database import reading, transaction
+from models.jobs.cancel import cancel_job
+from models.storage import erasures
+from models.storage.files import delete_file
+from models.storage.store import Store
+from models.tables import Delivery, Erasure, Job, UploadFile
+from models.tenants.contents import in_batches, job_batches, pending_erasures
+
+WHY: Final = "its tenant was deleted"
+HELD_FOR: Final = timedelta(days=7)
+LONGEST_WAIT: Final = timedelta(days=1)
+"""No other erasure is due later than this, so one that is has been held back."""
+MAX_RUNNING: Final = 200
+"""The most erasures that are due soon, in the whole installation."""
+SOON: Final = timedelta(seconds=60)
+
+
+def cancel_jobs(tenant: str, *, initiator: str, now: datetime, instance: str) -> Iterator[None]:
+    """Cancel the tenant's jobs without sending events. Waiting ones go first, or the budget freed would start them."""
+    for condition in (Job.state.in_(list(WAITING)), Job.state.not_in(FINAL)):
+        for jobs in job_batches(tenant, condition):
+            for job in jobs:
+                with suppress(RequestConflict), transaction():  # The job may have just ended.
+                    cancel_job(job.job_id, initiator=initiator, now=now, instance=instance, exchange=False)
+                    Delivery.delete().where(Delivery.job == job.job_id).execute()
+            yield
+
+
+def delete_uploads(tenant: str, store: Store) -> Iterator[None]:
+    """Delete the files that the tenant uploaded through the SDK or the OCR API."""
+    query = UploadFile.select().where(UploadFile.tenant == tenant)
+    for files in in_batches(query, UploadFile.created_at, UploadFile.file_id):
+        for file in files:
+            store.delete(file.path)
+            delete_file(file, has_expired=True)  # The tenant's deletion rewrites the database itself.
+        yield
+
+
+def delete_documents(tenant: str, store: Store, *, initiator: str, clock: Clock, instance: str) -> Iterator[None]:
+    """Delete the tenant's documents from the store, and hold their erasures back."""
+    for jobs in job_batches(tenant, Job.erased_at.is_null()):
+        for document_id in dict.fromkeys(job.document_id for job in jobs):
+            now = clock()
+            erasures.open_held_erasure(
+                document_id, initiator=initiator, why=WHY, now=now, due_at=now + HELD_FOR, instance=instance
+            )
+            erasure = erasures.get_erasure(document_id)
+            assert erasure is not None
+            erasures.remove_stored(store, erasure.document, now)
+        yield
+
+
+def release_erasures(tenant: str, now: datetime) -> None:
+    """Make as many held erasures due as there is room for."""
+    room = MAX_RUNNING - erasures.count_due(now + SOON, MAX_RUNNING)
+    held = pending_erasures(tenant).select(Erasure.document).where(Erasure.due_at > now + LONGEST_WAIT)
+    with reading():
+        document_ids = list(held.order_by(Erasure.due_at.desc()).limit(room).scalars())
+    if document_ids:
+        with transaction():
+            Erasure.update(due_at=now).where(
+                Erasure.document.in_(document_ids), Erasure.due_at > now + LONGEST_WAIT
+            ).execute()
+
+
+def is_held(erasure: Erasure, now: datetime) -> bool:
+    """True if an erasure has yet to be released."""
+    return erasure.due_at is not None and erasure.due_at > now + LONGEST_WAIT
+
+
+def find_running(tenant: str) -> Sequence[Erasure]:
+    """Return the next of the tenant's erasures that need more than a rewrite of the database."""
+    query = pending_erasures(tenant).where(Erasure.awaited_rewrite.is_null()).order_by(Erasure.due_at)
+    with reading():
+        return list(query.limit(MAX_RUNNING))
+
+
+def finish_rewritten(tenant: str, rewrite: int, now: datetime) -> None:
+    """Finish the tenant's erasures that waited only for this rewrite of the database."""
+    rewritten = pending_erasures(tenant).select(Erasure.document).where(Erasure.awaited_rewrite <= rewrite)
+    with transaction():
+        Erasure.update(finished_at=now, due_at=None, last_error=None).where(Erasure.document.in_(rewritten)).execute()
