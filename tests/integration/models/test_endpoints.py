@@ -99,7 +99,8 @@ def test_endpoint_failing_for_three_days_is_disabled_and_reported_once(world: Wo
     later = create_delivery(world, receiver)
     pass_hours(world, 2)
     assert len(receiver.received) == posted, "nothing is posted to it"
-    assert f"{Endpoint.get().failing_since:%Y-%m-%d %H:%M}" in str(reload(later).last_error)
+    since = Endpoint.get().failing_since.astimezone(world.services.settings.budget_timezone)
+    assert f"{since:%Y-%m-%d %H:%M}" in str(reload(later).last_error)
     (event,) = [json.loads(body) for key, body in world.events if key == EventType.ENDPOINT_DISABLED]
     assert (event["data"]["url"], event["data"]["tenant"]) == (receiver.url, "t")
 
