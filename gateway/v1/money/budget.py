@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 from uuid import UUID
@@ -49,7 +50,7 @@ MAX_BODY: Final = 64 * 1024
 MAX_LISTED_USERS: Final = 10
 """How many of those under a default limit a list shows, so that it stays readable with hundreds."""
 ALL_USERS: Final = BoolParameter("all_users", "List all who have spent under `each-user` or `each-tenant`. For admins.")
-BUDGET: Final = TextParameter("budget", "The budget to remove, such as `tenant:acme/month`. Required.")
+BUDGET: Final = TextParameter("budget", "The budget to remove, such as `tenant:acme/month`.")
 _EXPIRE_IMMEDIATELY: Final = timedelta(seconds=1)
 
 
@@ -89,7 +90,10 @@ class BudgetResource(Resource):
 
     @requires(TokenScope.ADMIN)
     @operation(
-        "removeBudget", {200: json_response(RemovalResponse)}, errors=(400, 404, 422), parameters=[BUDGET.openapi]
+        "removeBudget",
+        {200: json_response(RemovalResponse)},
+        errors=(400, 404, 422),
+        parameters=[replace(BUDGET.openapi, required=True)],
     )
     async def on_delete(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Remove a budget.
