@@ -61,7 +61,7 @@ _FAIL_FAST: Final = Field(fail_fast=True)
 
 
 class _Section(BaseModel):
-    model_config = ConfigDict(extra="allow")
+    model_config = ConfigDict(extra="allow", defer_build=True)  # Only `_Options` needs a validator.
 
 
 class _PricedSection(_Section):

@@ -32,7 +32,6 @@ from domain.errors import (
 )
 from domain.job.submission import Submission
 from domain.wire.signatures import BadSignature
-from gateway.dashboard.html import send_error_page
 from gateway.http.chat_messages import CHAT_MESSAGE, chat_message
 from gateway.http.middleware import correlation_id, is_dashboard, route_of
 from gateway.http.text_formats import IdText
@@ -199,6 +198,8 @@ def _render(
     members: Mapping[str, Any],
 ) -> None:
     if is_dashboard(route_of(req)):
+        from gateway.dashboard.html import send_error_page  # noqa: PLC0415 - a command's server needs no templates
+
         req.context.problem = reason
         send_error_page(resp, status, capitalize_detail(detail), correlation_id(req))
         return

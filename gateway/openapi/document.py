@@ -116,7 +116,7 @@ def document(table: Mapping[str, Resource]) -> Json:
             "license": {"name": package["License-Expression"], "identifier": package["License-Expression"]},
         },
         "servers": [{"url": path_prefix() or "/"}],
-        "paths": paths,
+        "paths": {path: paths[path] for path in sorted(paths, key=lambda path: (not path.startswith("/v1/"), path))},
         "components": {
             "headers": {"Correlation-Id": _CORRELATION_ID},
             "responses": _problems(table, schemas),

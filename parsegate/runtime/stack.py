@@ -28,7 +28,7 @@ from actors.store_watch import mark_before_paying
 from domain.config.servers import display_address
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE
 from domain.settings import Mode, Settings
-from gateway.publishing.publisher import EmbeddedPublisher
+from gateway.publishing.embedded_publisher import EmbeddedPublisher
 from gateway.server.threaded import bind
 from models.admin.runtime_settings import workers_mode
 from models.db.database import DatabaseClock, close_connection, is_postgres, open_database
@@ -50,9 +50,10 @@ from parsegate.runtime.data_folder import (
     with_secret_key,
     write_private,
 )
-from parsegate.runtime.gateway import running_gateway, serving, thread_pool
+from parsegate.runtime.gateway import running_gateway
 from parsegate.runtime.scheduler import running_scheduler
 from parsegate.runtime.second_ledger import SecondLedger, check_key_use, record_key_use
+from parsegate.runtime.serving import serving, thread_pool
 from parsegate.runtime.supervisor import Component, RunningServer
 
 WORKER_THREADS: Final = 8
@@ -232,7 +233,9 @@ def _embedded(
         pool = stack.enter_context(thread_pool())
         publisher = EmbeddedPublisher(broker.send, pool, context.clock)
         idle_queues = partial(broker.consumer_status.idle_queues, worker)
-        gateway = stack.enter_context(serving(settings, publisher, pool, listener, idle_queues, guard=guard))
+        gateway = stack.enter_context(
+            serving(settings, publisher, pool, listener, idle_queues, guard=guard, is_lazy=is_idle)
+        )
         yield RunningServer(
             gateway.url,
             (*scheduler, *gateway.components),

@@ -17,7 +17,7 @@ from pika.adapters.blocking_connection import BlockingChannel
 
 from domain.errors import StoreUnavailable
 from domain.wire.messages import Message
-from gateway.publishing.publisher import AmqpPublisher
+from gateway.publishing.amqp_publisher import AmqpPublisher
 
 READY_S = 60.0
 QUEUE = "result-ingest"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
 from gateway.resource import Resource
+from gateway.route_table import routes
 from models.storage.store import Store
 from tests.support.gateway_harness import RecordingPublisher, settings_of, worker_threads
 

@@ -20,7 +20,8 @@ from pika.exceptions import ChannelClosedByBroker, ProbableAuthenticationError
 
 from domain.errors import BadSetting, StoreRefused
 from domain.wire.messages import EVENTS_EXCHANGE, QUEUES, SUBMIT_EXCHANGE, queue_arguments
-from gateway.publishing.publisher import AmqpPublisher, Publisher
+from gateway.publishing.amqp_publisher import AmqpPublisher
+from gateway.publishing.publisher import Publisher
 from models.admin.dead_letters import open_dead_letters
 from parsegate.doctor.broker_checks import check_broker, check_policies
 from tests.support.database import state_of

@@ -15,7 +15,7 @@ import pytest
 from domain.job.states import JobState
 from domain.wire.messages import Message
 from gateway.dependencies import host_now
-from gateway.publishing.publisher import EmbeddedPublisher
+from gateway.publishing.embedded_publisher import EmbeddedPublisher
 from gateway.v1.documents.progress import MAX_DURATION_S, TOKEN_CHECK_S
 from gateway.webhooks.rejections import RejectionLog
 from models.admin.rejected_webhooks import MAX_KEPT, count_rejections, latest_rejections

@@ -13,7 +13,7 @@ from uuid import uuid4
 import pytest
 
 from gateway import job_watcher
-from gateway.app import routes
+from gateway.route_table import routes
 from models.admin.tokens import TokenScope
 from models.money.usage import GroupBy
 from models.tables import TABLES, Document, RejectedWebhook, UsageChange, UsageEntry

@@ -26,8 +26,10 @@ from domain.backoff import backoff_s
 from domain.errors import StoreRefused, StoreUnavailable
 from domain.wire.messages import QUEUES, Message, validate_message
 from gateway.dependencies import host_now
+from gateway.publishing.amqp_publisher import AmqpPublisher
 from gateway.publishing.amqp_session import AmqpSession, PublishResult, amqp_parameters
-from gateway.publishing.publisher import AmqpPublisher, EmbeddedPublisher, Publisher
+from gateway.publishing.embedded_publisher import EmbeddedPublisher
+from gateway.publishing.publisher import Publisher
 from models.db.database import open_database
 from models.jobs.records import accept_submission, get_job
 from tests.support.amqp_publisher import QUEUE, READY_S, SEED, channel, event, refused, run, started, take_all, until
@@ -144,8 +146,8 @@ def test_persistent_rejections_trigger_reconnect(
     fresh_amqp_url: str, management_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """RabbitMQ may refuse a channel for as long as a node is away, though others lead its queues by then."""
-    monkeypatch.setattr("gateway.publishing.publisher.RECONNECT_AFTER_S", 1.0)
-    monkeypatch.setattr("gateway.publishing.publisher.SEND_TIMEOUT_S", 0.2)
+    monkeypatch.setattr("gateway.publishing.amqp_publisher.RECONNECT_AFTER_S", 1.0)
+    monkeypatch.setattr("gateway.publishing.amqp_publisher.SEND_TIMEOUT_S", 0.2)
 
     async def test() -> None:
         with structlog.testing.capture_logs() as lines:

@@ -11,8 +11,8 @@ import pytest
 
 from domain.errors import StoreUnavailable
 from domain.wire.messages import validate_message
+from gateway.publishing.amqp_publisher import AmqpPublisher
 from gateway.publishing.amqp_session import AmqpSession, amqp_parameters
-from gateway.publishing.publisher import AmqpPublisher
 from tests.support.amqp_publisher import (
     QUEUE,
     READY_S,

@@ -6,7 +6,7 @@ from uuid import UUID
 
 import pytest
 
-from gateway.app import routes
+from gateway.route_table import routes
 from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from tests.support.ocr import PAGE_CREDITS, ocr_site

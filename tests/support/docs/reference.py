@@ -13,9 +13,9 @@ from prometheus_client.core import Metric
 
 from actors.middleware.metrics import BLOCKED_THREADS
 from domain.job.states import JOB_TRANSITIONS, JobState
-from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
 from gateway.openapi.document import document
+from gateway.route_table import routes
 from gateway.v1.admin.metrics import DATABASE_UP, STORE_WRITABLE, gauge_collector
 from models.admin.gauges import Gauges
 from models.money.usage import UsageRow

@@ -11,8 +11,8 @@ from pika.exceptions import AMQPConnectionError, ChannelClosedByBroker, StreamLo
 
 from domain.config.servers import HEARTBEAT_S, describe_root_cause
 from domain.errors import BadSetting
+from gateway.publishing.amqp_publisher import AmqpPublisher
 from gateway.publishing.amqp_session import amqp_parameters
-from gateway.publishing.publisher import AmqpPublisher
 
 
 @pytest.mark.parametrize(

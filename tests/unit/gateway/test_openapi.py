@@ -16,10 +16,10 @@ import pytest
 import schemathesis
 
 from domain.settings import Mode, Settings
-from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
 from gateway.openapi.document import document, is_page
 from gateway.resource import Resource
+from gateway.route_table import routes
 from models.storage.store import Store
 from tests.support.gateway_harness import RecordingPublisher
 

@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import inspect
+import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
 import pytest
+from falcon.routing import CompiledRouter
 
 from domain import errors
 from domain.settings import Mode, Settings
 from domain.wire import signatures
-from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
 from gateway.http.problems import STATUS_BY_REASON, status_of
 from gateway.resource import Resource
+from gateway.route_table import route_groups, routes
 from models.storage.store import Store
 from tests.support.gateway_harness import RecordingPublisher
 
@@ -30,11 +32,13 @@ PUBLIC = {
 
 
 @pytest.fixture
-def table(tmp_path: Path) -> dict[str, Resource]:
+def dependencies(tmp_path: Path) -> Dependencies:
     pool = ThreadPoolExecutor(1)
-    dependencies = Dependencies(
-        Settings(), RecordingPublisher(), Store(str(tmp_path)), host_now, Mode.MOCK, pool
-    )  # fmt: skip
+    return Dependencies(Settings(), RecordingPublisher(), Store(str(tmp_path)), host_now, Mode.MOCK, pool)
+
+
+@pytest.fixture
+def table(dependencies: Dependencies) -> dict[str, Resource]:
     return routes(dependencies)
 
 
@@ -103,3 +107,14 @@ def test_a_reason_may_have_a_status_of_its_own() -> None:
     assert STATUS_BY_REASON == {"file_too_large": 413, "storage_quota_exceeded": 413}
     assert status_of(errors.RequestRejected("too large", reason="file_too_large")) == 413
     assert status_of(errors.RequestRejected("empty", reason="file_empty")) == 422
+
+
+def test_an_earlier_group_takes_no_path_from_a_later_one(dependencies):
+    """A lazy server stops loading groups at the first that has a route for the path."""
+    router = CompiledRouter()
+    for group in route_groups(dependencies):
+        paths = [re.sub(r"{\w+:int.*?}", "1", template) for template in group]
+        paths = [re.sub(r"{.*?}", str(uuid4()), path) for path in paths]
+        assert [path for path in paths if router.find(path) is not None] == []
+        for template, resource in group.items():
+            router.add_route(template, resource, _asgi=True)

@@ -176,7 +176,7 @@ def test_concurrent_webhooks_are_verified_and_logged_one_by_one(run):
 
 def test_large_unverified_bodies_do_not_crowd_out_ordinary_webhooks(run, monkeypatch):
     large = webhook(body=b" " * 20_000)
-    monkeypatch.setattr("gateway.app.MAX_UNVERIFIED_BYTES", 20_000)
+    monkeypatch.setattr("gateway.route_table.MAX_UNVERIFIED_BYTES", 20_000)
 
     async def test(server):
         connections = [server.connect(data) for data in (large[:-1], large, webhook())]

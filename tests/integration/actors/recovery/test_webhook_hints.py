@@ -17,7 +17,7 @@ from domain.job.events import Hinted
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.policy import EndpointGroup
 from domain.wire.messages import Event003Message, EventMessage, Message
-from gateway.publishing.publisher import EmbeddedPublisher
+from gateway.publishing.embedded_publisher import EmbeddedPublisher
 from models.jobs import attempts, records
 from models.lifecycle import Environment, apply
 from models.ratelimit.limiter import Granted, Scheduled
