@@ -55,7 +55,7 @@ def count_contents(tenant: str) -> Contents:
             uploaded_files=UploadFile.select().where(UploadFile.tenant == tenant).count(),
             deliveries=Delivery.select().where(Delivery.tenant == tenant, Delivery.target != EVENTS).count(),
             budgets=sum(not budget.inherited for budget in find_budgets(tenant)),
-            pending_erasures=pending_erasures(tenant).count(),
+            pending_erasures=running_erasures(tenant).count(),
             given_up_at_provider=given_up.distinct().count(),
         )
 
@@ -90,6 +90,11 @@ def pending_erasures(tenant: str) -> Any:
     """A query for the unfinished erasures of the tenant's documents."""
     is_own = fn.EXISTS(Document.select().where(Document.document_id == Erasure.document, Document.tenant == tenant))
     return Erasure.select().where(Erasure.due_at.is_null(False), is_own)
+
+
+def running_erasures(tenant: str) -> Any:
+    """A query for those of `pending_erasures` that need more than a rewrite of the database."""
+    return pending_erasures(tenant).where(Erasure.awaited_rewrite.is_null())
 
 
 def find_budgets(tenant: str) -> Sequence[Budget]:

@@ -15,6 +15,7 @@ from models.db.database import advisory_lock, reading, transaction
 from models.service_tables import TenantDeletion, Token
 from models.tenants.closure import is_being_deleted
 from models.tenants.contents import active_tokens, has_existed
+from models.tenants.documents import retry_erasures
 
 LEASE: Final = timedelta(seconds=15)
 """A scheduler renews its claim after each batch. If two run a step at once, they only repeat work."""
@@ -62,12 +63,13 @@ def open_deletion(tenant: str, *, initiator: str, now: datetime) -> None:
         advisory_lock(_LOCK)
         check_deletable(tenant)
         if is_being_deleted(tenant):
-            update_deletion(tenant, due_at=now)
+            update_deletion(tenant, due_at=now, waits_for=None)
         else:
             TenantDeletion.delete().where(TenantDeletion.tenant == tenant).execute()
             TenantDeletion.create(tenant=tenant, asked_at=now, asked_by=initiator, step=Step.DOCUMENTS, due_at=now)
             record_change(ChangeKind.TENANT_DELETED, tenant, initiator=initiator, now=now)
         revoke_tokens(tenant, initiator=initiator, now=now)
+        retry_erasures(tenant, now)
 
 
 def revoke_tokens(tenant: str, *, initiator: str, now: datetime) -> None:

@@ -20,7 +20,7 @@ from models.storage import erasures
 from models.storage.files import delete_file
 from models.storage.store import Store
 from models.tables import Delivery, Erasure, Job, UploadFile
-from models.tenants.contents import in_batches, job_batches, pending_erasures
+from models.tenants.contents import in_batches, job_batches, pending_erasures, running_erasures
 
 WHY: Final = "its tenant was deleted"
 HELD_FOR: Final = timedelta(days=7)
@@ -79,14 +79,23 @@ def release_erasures(tenant: str, now: datetime) -> None:
             ).execute()
 
 
+def retry_erasures(tenant: str, now: datetime) -> None:
+    """End the backoff of the erasures that had to wait, by holding them for the next release."""
+    waiting = running_erasures(tenant).select(Erasure.document).where(Erasure.last_error.is_null(False))
+    with transaction():
+        Erasure.update(due_at=now + HELD_FOR, last_error=None).where(
+            Erasure.document.in_(waiting), Erasure.due_at.is_null(False)
+        ).execute()
+
+
 def is_held(erasure: Erasure, now: datetime) -> bool:
     """True if an erasure has yet to be released."""
     return erasure.due_at is not None and erasure.due_at > now + LONGEST_WAIT
 
 
 def find_running(tenant: str) -> Sequence[Erasure]:
-    """Return the next of the tenant's erasures that need more than a rewrite of the database."""
-    query = pending_erasures(tenant).where(Erasure.awaited_rewrite.is_null()).order_by(Erasure.due_at)
+    """Return the next of `running_erasures`."""
+    query = running_erasures(tenant).order_by(Erasure.due_at)
     with reading():
         return list(query.limit(MAX_RUNNING))
 

@@ -56,7 +56,7 @@ class TenantResponse(ResponseModel):
     uploaded_files: int = Field(description="The number of its files from the SDK and the OCR API.")
     deliveries: int = Field(description="The number of its callback deliveries.")
     budgets: int = Field(description="The number of limits that are set for it, its users and its tokens.")
-    pending_erasures: int = Field(description="The number of its deleted documents whose erasure has not finished.")
+    pending_erasures: int = Field(description="The number of its deleted documents that the provider may still have.")
     given_up_at_provider: int = Field(
         description="The number of its deleted documents whose copy at the provider could not be deleted."
     )

@@ -147,8 +147,9 @@ def _describe_outcome(state: Mapping[str, Any]) -> Iterator[str]:
         yield f"Deleted tenant {name}."
     else:
         yield f"The deletion of tenant {name} has not finished. {_describe_progress(state)}"
-        yield printable(state["deletion"]["waits_for"] or "Check that a scheduler and a worker are running.")
-        yield "The server keeps trying. Repeat this command to see how far it is."
+        cause = state["deletion"]["waits_for"]
+        yield f"Cause: {printable(cause)}" if cause else "Check that a scheduler and a worker are running."
+        yield "The server keeps trying. Repeat this command to try again at once."
     yield "What remains:"
     if state["given_up_at_provider"]:
         documents = pluralize(state["given_up_at_provider"], "document")

@@ -25,7 +25,7 @@ from models.db.database import database, transaction
 from models.jobs.records import get_job
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.money.stored_entries import store_changed_entries
-from models.tables import Budget, Delivery, Job, LedgerEntry
+from models.tables import Budget, Delivery, Erasure, Job, LedgerEntry
 from models.tenants import deletions
 from tests.support.database import KINDS
 from tests.support.provider.simulator_control import make_pdf
@@ -224,7 +224,8 @@ def test_local_data_goes_while_the_provider_is_down(customers, monkeypatch):
     assert (state["deletion"]["step"], state["pending_erasures"]) == ("provider", 1)
     assert state["deletion"]["waits_for"] is not None
     assert customers.local_traces() == []
-    assert customers.run(seconds=30)["deletion"]["step"] == "finished"
+    Erasure.update(due_at=customers.world.now() + timedelta(hours=1)).execute()  # The longest backoff.
+    customers.delete()
     assert customers.traces() == []
 
 
