@@ -117,7 +117,7 @@ class Context:
         """Whether the current mode is local because a setting or a switch names it."""
         settings = self.settings
         active = self.flags().mode(settings.effective_mode, names_local_mode=settings.names_local_mode)
-        return active.is_local_by_choice and self.mode() is Mode.MOCK
+        return active.is_local_by_choice and self.mode() is Mode.LOCAL
 
     def mode_of(self, job: Job) -> Mode:
         """Return the job's own mode, or else the current one."""

@@ -50,7 +50,7 @@ def _warn_if_turning_local(settings: Settings) -> None:
     may_be_shared = is_postgres() or settings.amqp_url is not None
     if not may_be_shared or not turns_local_for_lack_of_key(settings):
         return
-    if effective_mode(settings.effective_mode).mode is not Mode.MOCK:
+    if effective_mode(settings.effective_mode).mode is not Mode.LOCAL:
         _warn(
             "LLAMA_CLOUD_API_KEY is not set, so this start switches the whole installation to local mode. "
             "To use the provider again, set the key and start again."

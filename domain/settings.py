@@ -80,7 +80,7 @@ class Mode(StrEnum):
     """The parser: `real` is LlamaParse, `mock` the local parser, and `hybrid` LlamaParse with a local fallback."""
 
     REAL = "real"
-    MOCK = "mock"
+    LOCAL = "mock"
     HYBRID = "hybrid"
 
 
@@ -96,7 +96,7 @@ class OnExhausted(StrEnum):
 
     DEFER = "defer"
     REJECT = "reject"
-    MOCK = "mock"
+    LOCAL = "mock"
 
 
 class SandboxMode(StrEnum):
@@ -397,12 +397,12 @@ class Settings(BaseModel):
     @property
     def effective_mode(self) -> Mode:
         """The mode at start-up: the configured one, else `real` with an API key, else `mock`."""
-        return self.mode or (Mode.REAL if self.api_key is not None else Mode.MOCK)
+        return self.mode or (Mode.REAL if self.api_key is not None else Mode.LOCAL)
 
     @property
     def names_local_mode(self) -> bool:
         """Whether local mode is this process's choice, and not only the result of a missing API key."""
-        return self.mode is Mode.MOCK
+        return self.mode is Mode.LOCAL
 
     @property
     def local_override(self) -> LocalOverride | None:
@@ -563,13 +563,13 @@ def _obey_environment(settings: Settings, environ: Mapping[str, str], emptied_ke
     mode_name = next((name for name in _variable_names("mode") if environ.get(name)), None)
     if mode_name is not None and is_local(environ[mode_name]):
         cause = f"{mode_name} names local mode in the environment, but .env sets the mode {settings.mode}"
-        override = LocalOverride(cause, simulator_mode=Mode.MOCK)
+        override = LocalOverride(cause, simulator_mode=Mode.LOCAL)
     elif emptied_key is not None:
         cause = f"{emptied_key} is empty in the environment, but .env sets an API key"
         override = LocalOverride(cause, simulator_mode=settings.mode)
     else:
         return settings
-    settings = settings.model_copy(update={"mode": Mode.MOCK})
+    settings = settings.model_copy(update={"mode": Mode.LOCAL})
     settings._local_override = override
     return settings
 

@@ -250,7 +250,7 @@ def _record_direct_bill(before: Job, after: Job, environment: Environment) -> No
     has_completed = after.state == JobState.COMPLETED and before.state != JobState.COMPLETED
     prices = None
     # In local mode, the caller did not want the provider's result.
-    if has_completed and settings is not None and mode_of is not None and mode_of(after) is not Mode.MOCK:
+    if has_completed and settings is not None and mode_of is not None and mode_of(after) is not Mode.LOCAL:
         prices = settings.prices_at(after.created_at)
     if prices is not None or after.cost != before.cost:
         direct_bills.record_job(after, cost_change=after.cost - before.cost, prices=prices, now=environment.now)

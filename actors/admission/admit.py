@@ -64,7 +64,7 @@ def admit_at_once(context: Context, snapshot: Snapshot, pricing: events.Pricing)
                 return False
             if not plan_job(context, snapshot.job).is_ready_to_parse:
                 return False
-            provenance = Provenance.MOCK if is_local else Provenance.REAL
+            provenance = Provenance.STAND_IN if is_local else Provenance.REAL
             admit_job(context, snapshot, provenance, pricing=pricing, abort=True)
     except NoBudget:
         return False
@@ -180,7 +180,7 @@ def _admit_next(context: Context, admission_pass: AdmissionPass, find_next: Call
 def _next_in_queue(context: Context, admission_pass: AdmissionPass) -> Job | None:
     """The next job to admit, skipping those that a budget refused before and still has no room for."""
     if context.engine_in_mode() is Engine.LOCAL:
-        free = queue.Free.ALL if context.mode() is Mode.MOCK else queue.Free.NEW
+        free = queue.Free.ALL if context.mode() is Mode.LOCAL else queue.Free.NEW
         return queue.next_waiting(admission_pass.blocked, free=free)
     while heads := queue.queue_heads(admission_pass.blocked):
         refused = _still_refused(context, heads)
@@ -220,7 +220,7 @@ def _admit_or_refuse(context: Context, snapshot: Snapshot, admission_pass: Admis
         if (refusal := refusal_in_outage(context, job)) is not None:
             _refused(context, snapshot, admission_pass, refusal)
             return
-        admit_job(context, snapshot, Provenance.MOCK)
+        admit_job(context, snapshot, Provenance.STAND_IN)
     elif (unsent := queue.backlog().unsent) >= MAX_UNSENT and not admission_pass.ignores_backlog:
         admission_pass.blocked.paying = True
         queue.clear_waits_for(job)
@@ -262,7 +262,7 @@ def handle_shortage(context: Context, snapshot: Snapshot, shortage: Shortage) ->
     """Do what `PARSEGATE_ON_BUDGET_EXHAUSTED` says with a waiting job. Returns True if the job keeps waiting."""
     is_new = snapshot.job.state != JobState.DEFERRED
     if is_new and may_fall_back(context, snapshot.job):
-        admit_job(context, snapshot, Provenance.MOCK)
+        admit_job(context, snapshot, Provenance.STAND_IN)
     elif is_new and context.settings.on_budget_exhausted is OnExhausted.REJECT:
         error = RequestRejected(f"{shortage.message} {REJECTED_BY_POLICY}", reason="budget_exhausted")
         apply(context, snapshot, events.Rejected(error=error))
@@ -309,7 +309,7 @@ def wait_for_headroom(context: Context, job: Job, admission_pass: AdmissionPass)
 
 def may_fall_back(context: Context, job: Job) -> bool:
     """True if the local parser takes a job that no budget has room for."""
-    return context.settings.on_budget_exhausted is OnExhausted.MOCK and job.mode is not Mode.REAL
+    return context.settings.on_budget_exhausted is OnExhausted.LOCAL and job.mode is not Mode.REAL
 
 
 def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit: int) -> RequestRejected:

@@ -20,7 +20,7 @@ LOOKBACK: Final = timedelta(minutes=10)
 _CONSEQUENCES: Final = {
     OnExhausted.DEFER: "deferring jobs",
     OnExhausted.REJECT: "rejecting jobs",
-    OnExhausted.MOCK: "parsing locally",
+    OnExhausted.LOCAL: "parsing locally",
 }
 
 

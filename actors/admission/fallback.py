@@ -21,13 +21,13 @@ def is_local_without_reservation(context: Context, job: Job) -> bool:
     """True if a waiting job is admitted for the local parser. In an outage, a deferred job has to reserve first."""
     if context.engine_for(job) is not Engine.LOCAL:
         return False
-    return context.mode_of(job) is Mode.MOCK or job.state != JobState.DEFERRED
+    return context.mode_of(job) is Mode.LOCAL or job.state != JobState.DEFERRED
 
 
 def refusal_in_outage(context: Context, job: Job) -> Refusal | None:
     """The refusal that would defer a new job if the provider were up. A job that would be rejected falls back."""
     settings = context.settings
-    if context.mode_of(job) is Mode.MOCK or settings.on_budget_exhausted is not OnExhausted.DEFER:
+    if context.mode_of(job) is Mode.LOCAL or settings.on_budget_exhausted is not OnExhausted.DEFER:
         return None
     estimate = page_limits_of(context, job).estimate
     needed = min_reservation(context, job)
@@ -47,6 +47,6 @@ def waits_out_outage(context: Context, job: Job) -> bool:
 
     Its reservation would pass to the next job, which would fall back too, until none was left.
     """
-    if context.mode_of(job) is Mode.MOCK:
+    if context.mode_of(job) is Mode.LOCAL:
         return False
     return queue.has_waiting_for_budget([*budget_keys(job), ACCOUNT]) and queue.was_deferred(job)

@@ -41,7 +41,7 @@ DUPLICATE_WAIT: Final = timedelta(minutes=5)
 def plan_job(context: Context, job: Job, *, easy: PageSet | None = None) -> Plan:
     """Where a counted job's missing pages come from, as things are now. `easy` is given once they are classified."""
     known: Sequence[KnownPages] = ()
-    if context.mode_of(job) is not Mode.MOCK:
+    if context.mode_of(job) is not Mode.LOCAL:
         known = duplicates.find_duplicates(job, context.settings, context.clock()).known
     if not awaits_routing(job):
         easy = EMPTY

@@ -59,14 +59,14 @@ def review(
 def admit_free(context: Context, job: Job) -> bool:
     """Take a queued job out of turn if its next step costs nothing: it chose the local parser, or has pages to copy."""
     plan = plan_job(context, job)
-    if plan.wait_for or (plan.is_ready_to_parse and job_mode(job) is not Mode.MOCK):
+    if plan.wait_for or (plan.is_ready_to_parse and job_mode(job) is not Mode.LOCAL):
         return False
     with queue.admission_lock():
         snapshot = get_snapshot(job.job_id)
         if snapshot.job.queue_rank is None:
             return False
         if plan.is_ready_to_parse:
-            return bool(admit.admit_job(context, snapshot, Provenance.MOCK))
+            return bool(admit.admit_job(context, snapshot, Provenance.STAND_IN))
         return bool(plan_again(context, snapshot))
 
 

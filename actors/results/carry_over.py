@@ -85,7 +85,7 @@ def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet)
         kept = parsed if source.tier == job.tier else _with_tier(parsed, source.tier)
         part = Part(
             parsed=kept,
-            provenance=Provenance.LOCAL,
+            provenance=Provenance.ROUTED,
             why=why,
             remaining=remaining,
             offer=offer,
@@ -130,16 +130,16 @@ def _parse_again(
 
     A page that routing kept may now be hard. A fallback page that the job is to replace anyway is not parsed.
     """
-    routed = pages_from(stored.pages, {Provenance.LOCAL}, default=Provenance.REAL)
+    routed = pages_from(stored.pages, {Provenance.ROUTED}, default=Provenance.REAL)
     still_easy, reasons = _route_again(context, job, routed)
     pages = list(still_easy.pages)
     warnings = still_easy.warnings
-    fallbacks = pages_from(stored.pages, {Provenance.MOCK}, default=Provenance.REAL)
+    fallbacks = pages_from(stored.pages, {Provenance.STAND_IN}, default=Provenance.REAL)
     reasons |= {page.page_number: page.reason for page in stored.pages if page.page_number in fallbacks and page.reason}
     if to_parse := fallbacks - remaining:
         with suppress(DocumentRefused):
             parsed = parse_pages(context, job, str(to_parse))
-            pages += (replace(page, provenance=Provenance.MOCK) for page in parsed.pages)
+            pages += (replace(page, provenance=Provenance.STAND_IN) for page in parsed.pages)
             warnings += parsed.warnings
     return ParsedDocument(tuple(sorted(pages, key=lambda page: page.page_number)), warnings=warnings), reasons
 

@@ -37,11 +37,11 @@ def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why
     """Release the reservation of a job that was never sent, and parse it locally."""
     event = events.IngestStarted(
         attempt_id=attempt.attempt_id,
-        provenance=Provenance.MOCK,
+        provenance=Provenance.STAND_IN,
         initiator="parse_here",
         why=why,
         due_at=context.clock() + LEASE,
-        in_local_mode=context.mode_of(snapshot.job) is Mode.MOCK,
+        in_local_mode=context.mode_of(snapshot.job) is Mode.LOCAL,
         is_local_by_choice=snapshot.job.mode is None and context.is_local_by_choice(),
     )
     if started := apply(context, snapshot, event):
@@ -52,7 +52,7 @@ def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
     """Parse an `ingesting` job locally and store the result. Idempotent."""
     job = snapshot.job
     attempt = snapshot.attempt
-    if job.state != JobState.INGESTING or attempt is None or attempt.provenance != Provenance.MOCK:
+    if job.state != JobState.INGESTING or attempt is None or attempt.provenance != Provenance.STAND_IN:
         return
     try:
         parsed = _parse(context, job)
@@ -73,11 +73,11 @@ def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
         with with_items(context, job, parsed) as complete:
             why = "parsed locally"
             if has_local_kind(job):
-                part = Part(parsed=complete, provenance=Provenance.MOCK, why=why)
+                part = Part(parsed=complete, provenance=Provenance.STAND_IN, why=why)
             elif _has_own_numbers(job):
-                part = undivided_part(job, complete, Provenance.MOCK, why=why, parsed_at=context.clock())
+                part = undivided_part(job, complete, Provenance.STAND_IN, why=why, parsed_at=context.clock())
             else:
-                part = last_part(job, complete, Provenance.MOCK, why=why)
+                part = last_part(job, complete, Provenance.STAND_IN, why=why)
             store_part(context, snapshot, part, AttemptEnd(attempt, Bill(ZERO)))
 
 

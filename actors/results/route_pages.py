@@ -65,7 +65,7 @@ def route_pages(context: Context, snapshot: Snapshot, missing: PageSet, count: P
     with with_items(context, job, ParsedDocument(easy, warnings=classified.warnings)) as parsed:
         part = Part(
             parsed=parsed,
-            provenance=Provenance.LOCAL,
+            provenance=Provenance.ROUTED,
             why=f"{len(easy):,} of {len(classified.classes):,} pages parsed locally",
             remaining=remaining,
             reasons=reasons,
@@ -95,7 +95,7 @@ def divide(classified: ClassifiedPages) -> tuple[tuple[ParsedPage, ...], dict[in
     """Return the easy pages, each with its provenance and reason, and the reason of each hard one."""
     reasons = {page.page_number: page.reason.value for page in classified.classes}
     easy = tuple(
-        replace(page, provenance=Provenance.LOCAL, reason=reasons.pop(page.page_number)) for page in classified.pages
+        replace(page, provenance=Provenance.ROUTED, reason=reasons.pop(page.page_number)) for page in classified.pages
     )
     return easy, reasons
 

@@ -92,7 +92,7 @@ def _prepare_and_admit(context: Context, snapshot: Snapshot) -> None:
     keys = WorkKeys()  # A local kind neither copies nor retires what the provider made of the same bytes.
     if count.kind not in LOCAL_KINDS:
         keys = work_keys_of(job, context.settings, context.upload_name_of(job.document))
-    is_local = context.mode_of(job) is Mode.MOCK
+    is_local = context.mode_of(job) is Mode.LOCAL
     pricing = events.Pricing(
         pages=limits.wanted,
         pages_guessed=count.guessed,

@@ -40,7 +40,7 @@ def ingest_result(context: Context, event: EventMessage) -> None:
     attempt = snapshot.attempt
     if attempt is None or attempt.provenance == Provenance.CACHED:
         resume_if_interrupted(context, snapshot)
-    elif attempt.provenance == Provenance.MOCK:
+    elif attempt.provenance == Provenance.STAND_IN:
         finish_local_parse(context, snapshot)
     else:
         _fetch_and_store(context, snapshot, attempt, event)

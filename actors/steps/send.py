@@ -152,7 +152,7 @@ def _prepare_to_send(context: Context, snapshot: Snapshot) -> tuple[Attempt, Pro
         return None
     if attempt.provenance == Provenance.CACHED:
         plan_again(context, snapshot, attempt.attempt_id)  # An earlier release admitted it for a copy.
-    elif context.engine_for(snapshot.job) is Engine.LOCAL or attempt.provenance == Provenance.MOCK:
+    elif context.engine_for(snapshot.job) is Engine.LOCAL or attempt.provenance == Provenance.STAND_IN:
         if attempt.provenance == Provenance.REAL and waits_out_outage(context, snapshot.job):
             records.postpone(snapshot.job, context.after(OUTAGE_WAIT_S), message=OUTAGE_MESSAGE, counts=False)
         else:

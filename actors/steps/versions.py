@@ -20,7 +20,7 @@ def refresh_versions(context: Context) -> None:
         return
     versions = stored.versions
     cache_s = RETRY_S
-    if context.provider is not None and context.mode() is not Mode.MOCK:
+    if context.provider is not None and context.mode() is not Mode.LOCAL:
         try:
             versions = context.provider.get_versions()
             cache_s = CACHE_S

@@ -112,7 +112,7 @@ def shows_result(job: JobRow) -> bool:
 
 def retryable_pages(job: JobRow) -> PageSet:
     """The pages that a retry would add to a job's stored result: those that failed or were never reached."""
-    if is_spreadsheet(job) or (job.pages_guessed and job.provenance == Provenance.MOCK):
+    if is_spreadsheet(job) or (job.pages_guessed and job.provenance == Provenance.STAND_IN):
         return PageSet()  # The local parser numbers such a document's pages in its own way.
     return remaining_pages(job) | PageSet.of(job.failed_pages or ())
 

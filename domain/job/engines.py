@@ -20,4 +20,4 @@ def choose_engine(mode: Mode, *, is_down: bool = False) -> Engine:
     Args:
         is_down: a circuit breaker prevents sending. Only hybrid mode then falls back to the local parser.
     """
-    return Engine.LOCAL if mode is Mode.MOCK or (mode is Mode.HYBRID and is_down) else Engine.PROVIDER
+    return Engine.LOCAL if mode is Mode.LOCAL or (mode is Mode.HYBRID and is_down) else Engine.PROVIDER

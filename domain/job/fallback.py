@@ -22,7 +22,7 @@ class PageSources(Protocol):
 
 def has_mock_pages(job: PageSources) -> bool:
     """True if any of a job's pages has the provenance `mock`. `fallback_pages` is never an empty text."""
-    return job.provenance == Provenance.MOCK or job.fallback_pages is not None
+    return job.provenance == Provenance.STAND_IN or job.fallback_pages is not None
 
 
 def is_fallback(job: JobRow) -> bool:
@@ -36,4 +36,4 @@ def is_fallback(job: JobRow) -> bool:
 
 def was_meant_to_be_local(job: JobRow) -> bool | None:
     """Whether the submission or the server chose the local parser. None if an earlier release did not record it."""
-    return own_mode(job) is Mode.MOCK or job.in_local_mode
+    return own_mode(job) is Mode.LOCAL or job.in_local_mode

@@ -40,7 +40,7 @@ class LocalFlags:
 
     def check(self, mode: Mode | None = None) -> None:
         """Raise `RequestRejected` if the flags contradict each other, or the request's `mode`."""
-        wants_local = self.keep_local or self.only_if_local or mode is Mode.MOCK
+        wants_local = self.keep_local or self.only_if_local or mode is Mode.LOCAL
         wants_provider = self.upload_local or mode is Mode.REAL
         if wants_local and wants_provider:
             raise RequestRejected("The request asks for both local mode and LlamaParse. Choose one.")
@@ -56,8 +56,8 @@ class JobMode(NamedTuple):
     is_kept_local: bool = False
 
 
-KEPT_LOCAL: Final = JobMode(Mode.MOCK, is_kept_local=True)
-LOCAL_ONCE: Final = JobMode(Mode.MOCK)
+KEPT_LOCAL: Final = JobMode(Mode.LOCAL, is_kept_local=True)
+LOCAL_ONCE: Final = JobMode(Mode.LOCAL)
 """The job stays local, but that is no choice: its retry, a redo or a later run may upload the file."""
 
 
@@ -68,11 +68,11 @@ def choose_job_mode(requested: Mode | None, flags: LocalFlags, active: Effective
         RequestConflict: the request has `only_if_local`, and the job would go to the provider.
     """
     follows_choice = requested is None and active.is_local_by_choice
-    if flags.keep_local or requested is Mode.MOCK or follows_choice:
+    if flags.keep_local or requested is Mode.LOCAL or follows_choice:
         return KEPT_LOCAL
     if not flags.only_if_local:
         return JobMode(requested)
-    if (requested or active.mode) is not Mode.MOCK:
+    if (requested or active.mode) is not Mode.LOCAL:
         raise RequestConflict(
             "The server now uses LlamaParse, but this was meant to be free, so nothing was submitted. "
             "Choose local mode to keep it local, or ask for the price again.",

@@ -70,7 +70,7 @@ def has_local_kind(job: JobRow) -> bool:
 
 def job_mode(job: JobRow) -> Mode | None:
     """The mode that a job has by its file, its tag or its own choice. None if it follows the server's."""
-    return Mode.MOCK if has_local_kind(job) else own_mode(job)
+    return Mode.LOCAL if has_local_kind(job) else own_mode(job)
 
 
 def ignored_option_warnings(job: JobRow, kind: LocalKind) -> list[str]:

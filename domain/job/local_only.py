@@ -53,5 +53,5 @@ def with_intended_local_only_tag(tags: tuple[str, ...]) -> tuple[str, ...]:
 def own_mode(request: Tagged) -> Mode | None:
     """The mode that a submission or job has by its tag or its own choice. None if it follows the server's."""
     if has_local_only_tag(request.tags):
-        return Mode.MOCK
+        return Mode.LOCAL
     return request.mode

@@ -29,9 +29,9 @@ def provenance_label(
     Args:
         is_fallback: None if that is unknown, as for a row of a usage report, which has both kinds.
     """
-    if code == Provenance.LOCAL.value:
+    if code == Provenance.ROUTED.value:
         return ROUTED
-    if code != Provenance.MOCK.value:
+    if code != Provenance.STAND_IN.value:
         return code
     if is_encoded_text:
         return ENCODED

@@ -111,14 +111,16 @@ class Provenance(StrEnum):
 
     REAL = "real"
     CACHED = "cached"
-    MOCK = "mock"
-    LOCAL = "local"
+    STAND_IN = "mock"
+    """The local parser stood in for the provider."""
+    ROUTED = "local"
+    """Routing found the page easy, and parsed it locally."""
     MIXED = "mixed"
 
 
 FROM_PROVIDER = frozenset({Provenance.REAL, Provenance.CACHED})
 """The provenances of a page that the provider parsed."""
-FROM_LOCAL_PARSER = frozenset({Provenance.LOCAL, Provenance.MOCK})
+FROM_LOCAL_PARSER = frozenset({Provenance.ROUTED, Provenance.STAND_IN})
 
 
 def can_transition(before: JobState, after: JobState) -> bool:

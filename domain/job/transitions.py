@@ -136,7 +136,7 @@ def _admitted(event: events.Admitted, change: Change) -> None:
     if event.pricing is not None:
         _set_pricing(change, event.pricing)
     why = f"{format_credits_with_unit(event.reservation.amount)} reserved"
-    if event.provenance is Provenance.MOCK:
+    if event.provenance is Provenance.STAND_IN:
         why = "local parser, no charge"
     if pages := PageSet.parse(event.reservation.target_pages):
         why = f"{why} for {pages.describe_with_noun()}"
@@ -315,11 +315,13 @@ def _ingest_started(event: events.IngestStarted, change: Change) -> None:
     change.move_job(JobState.INGESTING, event.initiator, event.why, event.due_at)
     change.job["message"] = None
     change.set_attempt(event.attempt_id, provenance=event.provenance, estimate=ZERO)
-    _post(change, attempt, "release", "parsed locally" if event.provenance is Provenance.MOCK else "already paid for")
-    if event.provenance is Provenance.MOCK:
+    _post(
+        change, attempt, "release", "parsed locally" if event.provenance is Provenance.STAND_IN else "already paid for"
+    )
+    if event.provenance is Provenance.STAND_IN:
         change.job["in_local_mode"] = event.in_local_mode
     if event.is_local_by_choice:
-        change.job["mode"] = Mode.MOCK
+        change.job["mode"] = Mode.LOCAL
         change.job["is_kept_local"] = True
     if event.pages is not None:
         change.job["pages"] = event.pages

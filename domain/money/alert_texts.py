@@ -17,7 +17,7 @@ from domain.settings import OnExhausted
 _CONSEQUENCES: Final = {
     OnExhausted.DEFER: "wait",
     OnExhausted.REJECT: "are rejected",
-    OnExhausted.MOCK: "are parsed locally",
+    OnExhausted.LOCAL: "are parsed locally",
 }
 
 

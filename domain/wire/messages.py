@@ -302,7 +302,7 @@ def check_payload(spec: ActorSpec, kwargs: object, *, prefix: str = "kwargs.") -
 def _check_submission(submission: Submission, prefix: str) -> None:
     if submission.source is None:
         raise MessageRefused(f"{prefix}source is required; set it to the document's URL")
-    if submission.mode not in (None, Mode.MOCK):
+    if submission.mode not in (None, Mode.LOCAL):
         raise MessageRefused(f"{prefix}mode can only be mock in a message; set another over HTTP with an admin token")
     if submission.only_if_local or submission.upload_local:
         raise MessageRefused(f"{prefix}only_if_local and upload_local are not allowed in a message; use HTTP")

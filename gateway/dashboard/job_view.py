@@ -113,9 +113,9 @@ def _describe_source(job: Job) -> str | None:
     if job.provenance != Provenance.MIXED:
         return provenance_words(job.provenance, job)
     if job.fallback_pages is not None:
-        return f"Partly {provenance_label(Provenance.MOCK.value, is_fallback=is_fallback(job))}"
+        return f"Partly {provenance_label(Provenance.STAND_IN.value, is_fallback=is_fallback(job))}"
     if job.local_pages:
-        return f"Partly {provenance_label(Provenance.LOCAL.value)}"
+        return f"Partly {provenance_label(Provenance.ROUTED.value)}"
     return "Partly reused"
 
 
@@ -135,8 +135,8 @@ def provenance_words(provenance: Provenance, job: Job) -> str:
 
 def provenance_style(provenance: Provenance, job: Job) -> Provenance:
     """The CSS class of a page's tag. Local mode looks like routing, because only a fallback deserves a warning."""
-    if provenance == Provenance.MOCK and not is_fallback(job):
-        return Provenance.LOCAL
+    if provenance == Provenance.STAND_IN and not is_fallback(job):
+        return Provenance.ROUTED
     return provenance
 
 

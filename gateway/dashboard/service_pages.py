@@ -47,7 +47,7 @@ MAX_REJECTED: Final = 100
 MODES: Final[Mapping[Mode, str]] = {
     Mode.REAL: "Documents go to LlamaParse, and wait if it is unavailable.",
     Mode.HYBRID: "Documents go to LlamaParse. During an outage, the local parser stands in.",
-    Mode.MOCK: "Nothing is sent to LlamaParse, and nothing is billed.",
+    Mode.LOCAL: "Nothing is sent to LlamaParse, and nothing is billed.",
 }
 
 

@@ -73,7 +73,7 @@ class BudgetPrecheck(Service):
             raise Problem(402, "budget_exhausted", f"The budget is exhausted: {reason}")
 
     def _is_free(self, submission: Submission) -> bool:
-        return (own_mode(submission) or self._dependencies.read_mode().mode) is Mode.MOCK
+        return (own_mode(submission) or self._dependencies.read_mode().mode) is Mode.LOCAL
 
     def _plan(self, submission: Submission, upload: Upload, counted: Counted) -> Plan:
         return plan_submission(

@@ -66,5 +66,5 @@ class ParseVersions(Resource):
     def _read(self) -> tuple[Mapping[str, object], bool]:
         stored = read_versions()
         is_due = stored.is_due(self._clock())
-        is_mock = self._dependencies.read_mode().mode is Mode.MOCK
+        is_mock = self._dependencies.read_mode().mode is Mode.LOCAL
         return stored.versions or FALLBACK, is_due and not is_mock

@@ -107,14 +107,14 @@ class OcrJobs(Service):
 
     def _suits(self, earlier: Job, submission: Submission) -> bool:
         """Whether an earlier job fits the request's routing and the current mode. Its retry would stay local too."""
-        was_made_local = earlier.mode is Mode.MOCK and submission.mode is None
-        if was_made_local and self._dependencies.read_mode().mode is not Mode.MOCK:
+        was_made_local = earlier.mode is Mode.LOCAL and submission.mode is None
+        if was_made_local and self._dependencies.read_mode().mode is not Mode.LOCAL:
             return False
         return suits_routing(earlier, submission.effective_routing)
 
     def _expects_local(self, model: str) -> bool:
         if model == Model.DEFAULT:
-            return self._dependencies.read_mode().mode is Mode.MOCK
+            return self._dependencies.read_mode().mode is Mode.LOCAL
         return model == Model.LOCAL
 
     def _submission(self, req: falcon.asgi.Request, work: Work, user_id: object) -> Submission:
@@ -131,7 +131,7 @@ class OcrJobs(Service):
         }
         submission = self._validator.validate(req, fields)
         if work.model == Model.LOCAL:
-            local_only = {"mode": Mode.MOCK, "routing": Routing.PROVIDER, "tags": (LOCAL_ONLY_TAG,)}
+            local_only = {"mode": Mode.LOCAL, "routing": Routing.PROVIDER, "tags": (LOCAL_ONLY_TAG,)}
             return submission.model_copy(update=local_only)
         return submission
 

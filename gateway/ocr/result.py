@@ -114,7 +114,7 @@ class OcrResult:
     @property
     def model(self) -> str:
         """What parsed the document, which is not always what the request named."""
-        return Model.LOCAL if self.job.provenance in {Provenance.MOCK, Provenance.LOCAL} else str(self.job.tier)
+        return Model.LOCAL if self.job.provenance in {Provenance.STAND_IN, Provenance.ROUTED} else str(self.job.tier)
 
     def pages(self, *, with_layout: bool) -> Iterator[Page]:
         margins = self._encoded_pages("markdown")
@@ -140,13 +140,13 @@ class OcrResult:
             )
 
     def _is_simulated(self, provenance: Provenance) -> bool:
-        return self.is_simulated and provenance not in {Provenance.MOCK, Provenance.LOCAL}
+        return self.is_simulated and provenance not in {Provenance.STAND_IN, Provenance.ROUTED}
 
     def _notices(self, page: ParsedPage, provenance: Provenance) -> Iterator[str]:
         if not page.success:
             hint = f" {NO_OCR}" if SIMULATOR_NO_OCR in (page.error or "") else ""
             yield f"page {page.page_number} could not be parsed, so its content is missing.{hint}"
-        elif provenance is Provenance.MOCK and not self._expects_local:
+        elif provenance is Provenance.STAND_IN and not self._expects_local:
             yield FALLBACK
         # On every page, because the apps store and cite each page on its own.
         if self._is_simulated(provenance):

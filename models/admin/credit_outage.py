@@ -75,7 +75,7 @@ def is_out_of_credits(mode: Mode, now: datetime) -> bool:
 
     If no job waits, nothing would show that credits were bought. The report then ends two pauses after a refusal.
     """
-    if mode is Mode.MOCK:
+    if mode is Mode.LOCAL:
         return False
     flags = read_flags()
     pause = flags.exhausted

@@ -58,9 +58,9 @@ class Flags:
         if switch is not None and _applies(switch, of_workers, names_local_mode=names_local_mode):
             mode = Mode(switch.value["mode"])
             source = f"set by {switch.changed_by} at {format_local(switch.changed_at, zone)}"
-            return EffectiveMode(mode, source, is_local_by_choice=mode is Mode.MOCK)
+            return EffectiveMode(mode, source, is_local_by_choice=mode is Mode.LOCAL)
         if names_local_mode:
-            return EffectiveMode(Mode.MOCK, source, is_local_by_choice=True)
+            return EffectiveMode(Mode.LOCAL, source, is_local_by_choice=True)
         if of_workers is not configured:
             source = "the workers' setting"
         return EffectiveMode(of_workers, source, is_local_by_choice=_WORKERS_CHOSE_LOCAL in self.rows)
@@ -96,9 +96,9 @@ class Flags:
 
 def _applies(switch: Setting, of_workers: Mode, *, names_local_mode: bool) -> bool:
     """Whether a run-time switch decides a process's mode."""
-    if switch.value["mode"] == Mode.MOCK:
+    if switch.value["mode"] == Mode.LOCAL:
         return True
-    overrides_local_setting = of_workers is Mode.MOCK or switch.value.get("gateway") == Mode.MOCK
+    overrides_local_setting = of_workers is Mode.LOCAL or switch.value.get("gateway") == Mode.LOCAL
     return switch.value["over"] == of_workers and (overrides_local_setting or not names_local_mode)
 
 
@@ -146,7 +146,7 @@ def configure_mode(
         later = find_last_change(ChangeKind.MODE, "mode", after=started_at or now, until=now)
         if later is not None and later.initiator == _CHANGED_BY_START:
             return
-        _record_workers_choice(is_explicit and configured is Mode.MOCK, now)
+        _record_workers_choice(is_explicit and configured is Mode.LOCAL, now)
         switch = find_setting("mode")
         if switch is None and workers_mode() is configured:
             return
@@ -174,7 +174,7 @@ def _survives_start(switch: Setting, configured: Mode) -> bool:
 
     Only another switch ends one to local mode. A switch made before the first worker started applies to that one too.
     """
-    return switch.value["mode"] == Mode.MOCK or workers_mode() in {None, configured}
+    return switch.value["mode"] == Mode.LOCAL or workers_mode() in {None, configured}
 
 
 def set_mode(mode: Mode, configured: Mode, *, initiator: str, now: datetime) -> None:
@@ -189,7 +189,7 @@ def set_mode(mode: Mode, configured: Mode, *, initiator: str, now: datetime) -> 
 
 def _record_mode_change(before: Mode, after: Mode, initiator: str, now: datetime) -> None:
     record_change(ChangeKind.MODE, "mode", initiator=initiator, now=now, before=before.value, after=after.value)
-    if before is Mode.MOCK and after is not Mode.MOCK:
+    if before is Mode.LOCAL and after is not Mode.LOCAL:
         put_setting(_LEFT_LOCAL_MODE, {}, "parsegate", now)
 
 

@@ -54,7 +54,7 @@ _HINTS: Final = {
 
 def find_missing_setting(mode: Mode, settings: Settings) -> str | None:
     """Return the name of an unset setting that this mode requires, or None."""
-    if mode is Mode.MOCK:
+    if mode is Mode.LOCAL:
         return None
     needed = {"api_key": settings.api_key is not None, "daily_budget_usd": settings.budget_is_set}
     return next((setting_names(field)[0] for field, is_set in needed.items() if not is_set), None)
@@ -68,7 +68,7 @@ def check_startup_settings(settings: Settings) -> None:
             "Set it, or unset PARSEGATE_AMQP_URL to use in-process queues and SQLite."
         )
     mode = settings.effective_mode
-    if mode is Mode.MOCK:
+    if mode is Mode.LOCAL:
         return
     missing = find_missing_setting(mode, settings)
     if missing is not None:

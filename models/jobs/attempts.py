@@ -180,7 +180,7 @@ def _paid_ranges(document_id: Any) -> Any:
     query = Attempt.select(Attempt.attempt_id, Attempt.target_pages).join(Job)
     return query.where(
         Job.document == document_id,
-        (Job.state != JobState.COMPLETED) | (Job.provenance == Provenance.MOCK),
+        (Job.state != JobState.COMPLETED) | (Job.provenance == Provenance.STAND_IN),
         Attempt.provenance == Provenance.REAL,
         Attempt.provider_job_id.is_null(False),
         ~Attempt.borrowed,

@@ -143,7 +143,7 @@ def has_retired_pages(job: Job, settings: Settings, now: datetime) -> bool:
     offer = offer_of(job)
     existing = wanted_pages(job) - offer.absent
     # The local parser's stand-ins are in no offer. Pages that routing kept are left out: they would be kept again.
-    stand_ins = existing if job.provenance == Provenance.MOCK else PageSet.parse(job.fallback_pages)
+    stand_ins = existing if job.provenance == Provenance.STAND_IN else PageSet.parse(job.fallback_pages)
     parses = [*offer.only(existing).parses, Parse(stand_ins, job.finished_at or now)]
     # A job avoids what was retired before it. If the provider's cache gave it the replacement, that is dated earlier.
     return any(parse.pages & freshness.retired_since(max(parse.at, job.created_at)) for parse in parses)
@@ -157,7 +157,7 @@ def _duplicates(work_key: Any, job_id: Any, ended_since: Any, active_since: Any)
         # An attempt that may be paid for counts until it ends. An unsent one counts only while it makes progress.
         & ((Job.state != JobState.RESERVED) | (Job.updated_at >= active_since))
         # A local result is of no use to a job that wants the provider's.
-        & (Attempt.provenance != Provenance.MOCK)
+        & (Attempt.provenance != Provenance.STAND_IN)
     )
     offer_keys = _offer_keys(work_key)
     found = _newest_offers(work_key, offer_keys) + _leading(work_key) + _one_abandoning(work_key, job_id, ended_since)

@@ -124,7 +124,7 @@ def mode_for_retry(job: Job, last: Job, flags: LocalFlags, active: EffectiveMode
     Raises:
         RequestConflict: the retry cannot do what `flags` ask for.
     """
-    requested = None if job.mode is Mode.MOCK else job.mode
+    requested = None if job.mode is Mode.LOCAL else job.mode
     if flags.upload_local:
         _check_can_upload(last, requested or active.mode)
         return JobMode(requested)
@@ -146,7 +146,7 @@ def _jobs_of_submission(last: Job) -> list[Job]:
 
 def _has_reached_provider(last: Job) -> bool:
     """Whether the latest job was for the provider, which has the file. Its retry then continues that work."""
-    is_local = last.mode is Mode.MOCK or (has_mock_pages(last) and was_meant_to_be_local(last) is not False)
+    is_local = last.mode is Mode.LOCAL or (has_mock_pages(last) and was_meant_to_be_local(last) is not False)
     if is_local:
         return False
     with reading():
@@ -180,7 +180,7 @@ def _check_can_upload(last: Job, mode: Mode) -> None:
         raise RequestConflict(
             f"A document with this file has the tag {LOCAL_ONLY_TAG}, so it is not uploaded.", reason="stays_local"
         )
-    if mode is Mode.MOCK:
+    if mode is Mode.LOCAL:
         raise RequestConflict(
             "The server is in local mode, so it uploads nothing. It needs an API key and the mode real or hybrid.",
             reason="stays_local",

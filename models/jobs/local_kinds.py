@@ -43,7 +43,7 @@ def job_keeps_long_sheets(job: Job) -> bool:
 
 def _was_always_local(job: Job) -> bool:
     """Whether a job and its submission are both for the local parser, so that its result needs no other reason."""
-    return own_mode(job) is Mode.MOCK and _submitted_mode(job) is Mode.MOCK
+    return own_mode(job) is Mode.LOCAL and _submitted_mode(job) is Mode.LOCAL
 
 
 def _submitted_mode(job: Job) -> Mode | None:

@@ -111,9 +111,9 @@ def is_local_only() -> Any:
 
 def count_leaving_jobs(settings: Settings, now: datetime) -> int:
     """How many jobs from local mode go to the provider once a worker starts with these settings."""
-    if mode_after_start(settings) is Mode.MOCK:
+    if mode_after_start(settings) is Mode.LOCAL:
         return 0
-    until = now if effective_mode(settings.effective_mode).mode is Mode.MOCK else left_local_mode_at()
+    until = now if effective_mode(settings.effective_mode).mode is Mode.LOCAL else left_local_mode_at()
     if until is None:
         return 0
     is_unsent = Job.due_at.is_null(False) & Job.state.in_([*WAITING, JobState.RESERVED])

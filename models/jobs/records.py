@@ -242,11 +242,13 @@ def _repeated_job(last: Job, submission: Submission, content_sha256: str | None,
 
 def _is_same_request(last: Job, submission: Submission, content_sha256: str | None) -> bool:
     """Whether a submission repeats its document's. How either of them chose local mode does not matter."""
-    is_local_again = submission.mode is Mode.MOCK and last.mode is Mode.MOCK
-    is_for_provider_again = submission.mode is None and last.mode is not Mode.MOCK  # The first job may have been local.
+    is_local_again = submission.mode is Mode.LOCAL and last.mode is Mode.LOCAL
+    is_for_provider_again = (
+        submission.mode is None and last.mode is not Mode.LOCAL
+    )  # The first job may have been local.
     variants = [submission]
     if is_local_again or is_for_provider_again or submission.keep_local or submission.upload_local:
-        variants += [submission.model_copy(update={"mode": mode}) for mode in (None, Mode.MOCK)]
+        variants += [submission.model_copy(update={"mode": mode}) for mode in (None, Mode.LOCAL)]
     return any(variant.repeats(last.document.request_sha256, content_sha256) for variant in variants)
 
 

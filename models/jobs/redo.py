@@ -131,7 +131,7 @@ def redoable_jobs(selection: RedoSelection) -> Any:
         .join(Document)
         .where(
             Job.state == JobState.COMPLETED,
-            (Job.provenance == Provenance.MOCK) | Job.fallback_pages.is_null(False),
+            (Job.provenance == Provenance.STAND_IN) | Job.fallback_pages.is_null(False),
             Document.deleted_at.is_null(),
             ~is_local_only(),
             *(~fn.coalesce(Job.page_count.cast("TEXT"), "").contains(kind) for kind in LOCAL_KINDS),
@@ -172,7 +172,7 @@ def create_redo(job: Job, *, initiator: str, now: datetime, due_at: datetime) ->
 
 def redoable_pages(job: Job) -> PageSet:
     """The pages that a redo pays for; none stands for the whole document."""
-    if job.provenance == Provenance.MOCK:
+    if job.provenance == Provenance.STAND_IN:
         return PageSet()
     return PageSet.parse(job.fallback_pages) | remaining_pages(job)
 
@@ -247,7 +247,7 @@ def plan_retry(
     """Decide what `create_retry` does with the same arguments, without changing anything. Raises as that does."""
     check_retryable(job, flags)
     last = latest_job(job.document_id) or job
-    if flags.upload_local and last.mode is Mode.MOCK:
+    if flags.upload_local and last.mode is Mode.LOCAL:
         job = last  # A later local job is not the retry that this request asks for.
         check_retryable(job, flags)
     if last.job_id != job.job_id and (only_once or last.state not in WITHOUT_RESULT):

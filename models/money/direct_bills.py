@@ -260,7 +260,7 @@ def _origins_of(job: Job, earlier_jobs: Sequence[Job]) -> PageOrigins:
     if earlier_jobs:
         job_ids = [one.job_id for one in (job, *earlier_jobs)]
         delivered = Attempt.select(fn.coalesce(fn.sum(Attempt.parsed_pages), 0))
-        bought = delivered.where(Attempt.job.in_(job_ids), Attempt.provenance != Provenance.MOCK).scalar()
+        bought = delivered.where(Attempt.job.in_(job_ids), Attempt.provenance != Provenance.STAND_IN).scalar()
         copied = max(0, min(copied, job.paid_pages - int(bought)))
     local = max(0, job.local_pages - job.blank_pages)
     return PageOrigins(bought=max(0, job.paid_pages - copied), copied=copied, local=local)

@@ -110,8 +110,8 @@ def all_entries() -> list[Entries]:
     reuse_saved, routing_saved = job_savings()
     return [
         _attempt_entries(),
-        _job_entries(Provenance.LOCAL, Job.local_pages > 0, Job.local_pages, routed=routing_saved),
-        _job_entries(Provenance.MOCK, Job.fallback_pages.is_null(False), fallback_pages),
+        _job_entries(Provenance.ROUTED, Job.local_pages > 0, Job.local_pages, routed=routing_saved),
+        _job_entries(Provenance.STAND_IN, Job.fallback_pages.is_null(False), fallback_pages),
         _job_entries(Provenance.CACHED, Job.copied_pages > 0, _copied_pages(), cached=reuse_saved),
     ]
 
@@ -158,7 +158,7 @@ def _copied_pages() -> Any:
     paid = (
         attempt.select(fn.coalesce(fn.sum(_delivered_pages(attempt, job)), 0))
         .join(job, on=attempt.job == job.job_id)
-        .where(_is_same_submission(job, Job), attempt.provenance != Provenance.MOCK)
+        .where(_is_same_submission(job, Job), attempt.provenance != Provenance.STAND_IN)
     )
     return Case(
         None,
@@ -169,7 +169,7 @@ def _copied_pages() -> Any:
 
 def _attempt_entries() -> Entries:
     # In earlier releases, a free attempt completed a job that had all of its pages.
-    only_ends = (Attempt.provenance == Provenance.MOCK) & (fn.coalesce(Attempt.parsed_pages, 1) == 0)
+    only_ends = (Attempt.provenance == Provenance.STAND_IN) & (fn.coalesce(Attempt.parsed_pages, 1) == 0)
     # A hit in the provider's cache is a real attempt that cost nothing.
     is_free = (Attempt.provenance == Provenance.REAL) & (Attempt.billed == 0)
     is_part_of_mixed = (Job.provenance == Provenance.MIXED) & (Attempt.parsed_pages > 0)
@@ -187,7 +187,7 @@ def _attempt_entries() -> Entries:
 
 
 def _attempt_pages() -> Any:
-    is_local = Attempt.provenance == Provenance.MOCK
+    is_local = Attempt.provenance == Provenance.STAND_IN
     # Release 0.1 recorded pages only on the job.
     is_from_first_release = (Job.paid_pages == 0) & (Job.local_pages == 0) & Job.fallback_pages.is_null()
     has_whole_result = (Attempt.state == AttemptState.COMPLETED) & (is_from_first_release | Job.parsed_pages.is_null())
@@ -209,7 +209,7 @@ def _delivered_pages(attempt: Any, job: Any) -> Any:
             later.job == attempt.job,
             later.number > attempt.number,
             later.parsed_pages.is_null(False),
-            later.provenance != Provenance.MOCK,
+            later.provenance != Provenance.STAND_IN,
         )
     )
     length = fn.json_array_length(job.failed_pages.cast("json") if is_postgres() else job.failed_pages)

@@ -43,6 +43,6 @@ def completeness_by_job(jobs: Sequence[Job]) -> Mapping[UUID, Completeness]:
 
 
 def _failed_locally(job: Job) -> bool:
-    if job.provenance == Provenance.MOCK:
+    if job.provenance == Provenance.STAND_IN:
         return True
     return bool(job.failed_pages) and not PageSet.of(job.failed_pages or ()) - PageSet.parse(job.fallback_pages)

@@ -153,7 +153,7 @@ def _may_be_replaced(job: Job) -> bool:
 
     A retry or redo replaces them before it is committed. A restored database may not know of a redo at all.
     """
-    return job.accepts_retry_result or job.provenance == Provenance.MOCK
+    return job.accepts_retry_result or job.provenance == Provenance.STAND_IN
 
 
 def _replacement_checksums(job: Job, stored: dict[str, Any]) -> set[str]:
@@ -162,7 +162,7 @@ def _replacement_checksums(job: Job, stored: dict[str, Any]) -> set[str]:
     Its two files can only be checked against each other. Raises `ValueError` if the pages cannot be a later job's.
     """
     parsed = pages_of(stored)
-    may_be_redo = Provenance(stored.get("provenance", Provenance.MOCK)) is not Provenance.MOCK
+    may_be_redo = Provenance(stored.get("provenance", Provenance.STAND_IN)) is not Provenance.STAND_IN
     if not may_be_redo and not job.accepts_retry_result:
         raise ValueError(_MISMATCH)
     lacks_pages = not job.pages_guessed and len(parsed.pages) < (job.parsed_pages or 0)

@@ -44,7 +44,7 @@ def is_simulated(job: Job) -> bool:
 
 def has_simulated_pages(job: Job) -> bool:
     """Whether the simulator made any page of a job's result. The local parser's pages are the same in a trial."""
-    return is_simulated(job) and job.provenance not in {Provenance.MOCK, Provenance.LOCAL}
+    return is_simulated(job) and job.provenance not in {Provenance.STAND_IN, Provenance.ROUTED}
 
 
 def is_aside() -> bool:

@@ -59,12 +59,12 @@ class CommandMode:
         cls, given: Mode | None, settings: Settings, status: Mapping[str, Any], *, upload_local: bool = False
     ) -> CommandMode:
         """Raises `BadSetting` if `upload_local` could have no effect. `status` is from `read_status`."""
-        is_server_local = status["mode"] == Mode.MOCK
+        is_server_local = status["mode"] == Mode.LOCAL
         if given is None:
             is_choice = settings.names_local_mode or status["is_local_by_choice"]
             is_local = is_choice or is_server_local
         else:
-            is_local = is_choice = given is Mode.MOCK
+            is_local = is_choice = given is Mode.LOCAL
         if upload_local and is_local:
             advice = "Use --mode real instead." if is_choice else "Set LLAMA_CLOUD_API_KEY for the server."
             raise BadSetting(f"--upload-local needs LlamaParse, but the mode is local. {advice}")

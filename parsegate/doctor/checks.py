@@ -456,9 +456,9 @@ def _check_rabbitmq(settings: Settings) -> str:
 
 
 def _check_provider(settings: Settings, mode: Mode) -> str:
-    if mode is settings.effective_mode is Mode.MOCK:
+    if mode is settings.effective_mode is Mode.LOCAL:
         return "not used; local mode parses documents locally"
-    if settings.api_key is None and settings.effective_mode is Mode.MOCK:
+    if settings.api_key is None and settings.effective_mode is Mode.LOCAL:
         return "not checked; LLAMA_CLOUD_API_KEY is not set on this host"
     if settings.api_key is None:
         raise BadSetting("LLAMA_CLOUD_API_KEY is not set. Set it, or use PARSEGATE_MODE=local.")

@@ -15,7 +15,7 @@ from parsegate.doctor.findings import Finding
 
 def check_outage(mode: Mode) -> Iterator[Finding]:
     """Only warn, because a breaker stays open until the next call. The check of the provider makes one."""
-    if mode is Mode.MOCK:
+    if mode is Mode.LOCAL:
         return
     now = server_now()
     breaker = next((status.breaker for status in list_breakers(now) if status.breaker.is_open), None)

@@ -103,7 +103,7 @@ def running_up(
         settings = with_secret_key(settings)
         check_startup_settings(settings)
         identity = identify_provider(settings) if provider is None else Provider(DataSet.TRIAL)
-        is_local = (command_mode or settings.mode) is Mode.MOCK
+        is_local = (command_mode or settings.mode) is Mode.LOCAL
         settings = _without_second_ledger(settings, identity, is_local=is_local, is_command=is_idle)
         _migrate(settings)
         if lock is None:
@@ -248,10 +248,10 @@ def _embedded(
 
 def _would_take_others_live(settings: Settings) -> bool:
     """Whether this process's API key alone would end the local mode of others that are running on its database."""
-    is_live_by_default = settings.mode is None and settings.effective_mode is not Mode.MOCK
+    is_live_by_default = settings.mode is None and settings.effective_mode is not Mode.LOCAL
     if not is_live_by_default or not is_postgres():
         return False
-    return workers_mode() is Mode.MOCK and is_in_use()
+    return workers_mode() is Mode.LOCAL and is_in_use()
 
 
 @contextlib.contextmanager

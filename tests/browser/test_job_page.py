@@ -137,7 +137,7 @@ def test_long_document_is_paged_and_its_original_downloads(visit):
 @BOTH_WAYS
 def test_a_handbook_is_stepped_through_by_its_paid_pages(visit, request):
     paid = range(7, 232, 7)
-    origins = dict.fromkeys(range(1, 233), Provenance.LOCAL) | dict.fromkeys(paid, Provenance.REAL)
+    origins = dict.fromkeys(range(1, 233), Provenance.ROUTED) | dict.fromkeys(paid, Provenance.REAL)
     pages = [ParsedPage(number, f"Text {number}.", provenance=origin) for number, origin in origins.items()]
     page = open_job(visit, b"Not previewed", pages)
     user = visit.driver(page)

@@ -33,7 +33,7 @@ pytestmark = pytest.mark.parametrize("gateway", [pytest.param(DEFAULT_PLAN, id=p
 def test_every_page_can_be_seen(visit, dead_queues, capture):
     seed_failures(dead_queues)
     seed_activity()
-    set_mode(Mode.REAL, Mode.MOCK, initiator="operator", now=NOON)
+    set_mode(Mode.REAL, Mode.LOCAL, initiator="operator", now=NOON)
     dashboard = f"{visit.gateway.url}/dashboard"
     log_in = visit.page()
     log_in.goto(dashboard)

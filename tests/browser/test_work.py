@@ -114,7 +114,7 @@ def test_job_can_be_cancelled_and_retried(visit: Visit) -> None:
 @BOTH_WAYS
 def test_the_mode_and_a_limit_are_changed(visit: Visit) -> None:
     visit.expected.append("status of 422")
-    set_mode(Mode.REAL, Mode.MOCK, initiator="t", now=NOON)
+    set_mode(Mode.REAL, Mode.LOCAL, initiator="t", now=NOON)
     page = visit.log_in()
     user = visit.driver(page)
     user.press(page.get_by_role("link", name="Service"))

@@ -17,7 +17,7 @@ CASES = 4000
 STATES = [*JobState, *[JobState.COMPLETED] * 12, *[JobState.CANCELLED, JobState.FAILED] * 3]
 SOURCES = [
     {"provenance": Provenance.REAL},
-    {"provenance": Provenance.MOCK},
+    {"provenance": Provenance.STAND_IN},
     {"provenance": Provenance.MIXED, "local_pages": 2},
     {"provenance": Provenance.MIXED, "local_pages": 2, "fallback_pages": "3"},
 ]
@@ -79,7 +79,7 @@ def why_it_stays_local(retry, entry, run, facts):
     job = retry.job
     if job.is_local_only:
         return "tag"
-    if job.mode is Mode.MOCK:
+    if job.mode is Mode.LOCAL:
         return "mode"
     if job.mode is None and entry.origin == Origin.LOCAL_PARSER:
         return "request"  # It has `keep_local` or `only_if_local`.

@@ -123,7 +123,7 @@ class People:
                 self.plans.append((at + kept_for, partial(self._delete, document_id)))
             if delay and not self.disables_cache(document_id) and self._random.random() < IN_LOCAL_MODE:
                 self.in_local_mode.add(document_id)
-                self.plans.append((at - TICK / 10, partial(self._set_mode, Mode.MOCK)))
+                self.plans.append((at - TICK / 10, partial(self._set_mode, Mode.LOCAL)))
                 self.plans.append((at + TICK / 10, partial(self._set_mode, Mode.REAL)))
 
     def _submit(self, text: str, fields: dict[str, Any], within_s: float, delay_s: float = 0.0) -> UUID:

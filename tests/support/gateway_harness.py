@@ -195,7 +195,7 @@ def complete(gateway: Gateway, job_id: str, pages: Sequence[ParsedPage]) -> Pars
     """Complete a job with these pages, as the actors would."""
     job = get_job(uuid_of(job_id))
     document, parsed = job.document, ParsedDocument(tuple(pages))
-    body = encode_pages(parsed, Provenance.MOCK, truncated=False)
+    body = encode_pages(parsed, Provenance.STAND_IN, truncated=False)
     gateway.store.write_bytes(pages_path(document.user_id, document.document_id), body)
     path = parsed_path(document.user_id, document.document_id)
     content = gateway.store.write_bytes(path, parsed.markdown.encode())

@@ -95,7 +95,7 @@ def _store_items(viewer: Viewer, problem: str | None) -> Iterator[Item]:
 
 
 def _provider_items(mode: ModeResponse, formatter: Formatter) -> Iterator[Item]:
-    if mode.mode is Mode.MOCK:
+    if mode.mode is Mode.LOCAL:
         return
     if read_flags().is_frozen:
         detail = "The database was restored. Parsing resumes once it has been compared with LlamaParse's jobs."
@@ -116,7 +116,7 @@ def _provider_items(mode: ModeResponse, formatter: Formatter) -> Iterator[Item]:
 
 
 def _budget_items(today: MoneyOverview, mode: Mode) -> Iterator[Item]:
-    if mode is Mode.MOCK:
+    if mode is Mode.LOCAL:
         return  # The local parser needs no budget.
     if today.has_no_daily_budget:
         title, detail = "No daily budget is set", "No documents are sent to LlamaParse until an admin sets one."

@@ -51,5 +51,5 @@ def _candidate(quote: RetryQuote, formatter: Formatter) -> Candidate:
         tier=quote.plan.tier,
         cost=None if quote.amount is None else formatter.amount(quote.amount),
         is_uploaded=quote.is_uploaded,
-        only_if_local=quote.mode is Mode.MOCK,
+        only_if_local=quote.mode is Mode.LOCAL,
     )

@@ -196,7 +196,7 @@ class ModeResource(Resource):
         """Set the mode. This also resets the breakers and exhausted credits, assuming the outage is fixed."""
         now = self._clock()
         set_mode(mode, self._dependencies.configured_mode, initiator=initiator, now=now)
-        if mode is not Mode.MOCK:
+        if mode is not Mode.LOCAL:
             self._limiter(now).close_breakers()
             if clear_exhausted():
                 wake_deferred(now)

@@ -120,7 +120,7 @@ class RetryQuotes(Resource):
     ) -> RetryQuote:
         """Price what `JobRetry.retry` would do. With `may_count`, the file of a job that was never counted is read."""
         plan, mode = await run_in(self._pool, self._plan, job_id, bearer, fields, only_once)
-        if plan.is_repeat or mode is Mode.MOCK or has_local_only_tag(plan.last.tags):
+        if plan.is_repeat or mode is Mode.LOCAL or has_local_only_tag(plan.last.tags):
             return RetryQuote(plan, mode, is_uploaded=False)
         if may_count and plan.last.pages is None:
             await self._count(plan.last)

@@ -135,7 +135,7 @@ class SubmissionValidator:
             submission = read_submission(values).received_with(self._settings)
         except ValidationError as error:
             raise RequestRejected(describe_validation_error(error)) from None
-        if submission.mode not in (None, Mode.MOCK) and not bearer.has_scope(TokenScope.ADMIN):
+        if submission.mode not in (None, Mode.LOCAL) and not bearer.has_scope(TokenScope.ADMIN):
             raise Problem(403, "mode_not_allowed", "Asking for the mode real or hybrid requires the admin scope.")
         submission.local_flags.check(submission.mode)
         if bearer.user_id not in (None, submission.user_uuid):

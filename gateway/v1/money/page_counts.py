@@ -162,7 +162,7 @@ class Counted:
         is_withheld = submission.documents_only and self.is_non_document
         mode = own_mode(submission)
         pages = count_for_request(self.pages, mode, is_withheld=is_withheld)
-        may_be_bought = pages.kind not in LOCAL_KINDS and mode is not Mode.MOCK
+        may_be_bought = pages.kind not in LOCAL_KINDS and mode is not Mode.LOCAL
         if self.has_long_sheet and may_be_bought and keeps_long_sheets(mode, submission.options):
             pages = as_long_sheet(pages)
         return replace(self, pages=pages)

@@ -295,7 +295,7 @@ class Quotes(Resource):
         now = self._clock()
         prices = self._settings.prices_at(now)
         terms = pricing_terms(submission.tier, submission.options, prices)
-        requested = Mode.MOCK if submission.keep_local else own_mode(submission)
+        requested = Mode.LOCAL if submission.keep_local else own_mode(submission)
         mode = requested or self._dependencies.read_mode().mode
         results = [self._price(submission, terms, document, mode, now) for document in documents]
         _reject_single_unpriced(results)
@@ -337,7 +337,7 @@ class Quotes(Resource):
             document = replace(document, routing_note=LOCAL_KINDS[document.pages.kind].warning)
         else:
             document = with_reused_pages(self._settings, now, submission, document)
-        is_parsed_locally = document.has_local_kind or mode is Mode.MOCK
+        is_parsed_locally = document.has_local_kind or mode is Mode.LOCAL
         if is_parsed_locally and document.size_refusal:
             document = replace(document, routing_note=document.size_refusal)
         try:

@@ -23,7 +23,7 @@ class SavingPredictor:
 
     def predict(self, document: Counted, *, paid_pages: int, local_pages: int) -> Saving:
         """The saving of the next document. A private token is shown none (`Reach.is_private`)."""
-        if self._mode is Mode.MOCK or self._submission.is_private or not (local_pages or document.copied_pages):
+        if self._mode is Mode.LOCAL or self._submission.is_private or not (local_pages or document.copied_pages):
             return Saving()
         request = self._request(document)
         pages = PageOrigins(bought=paid_pages, copied=document.copied_pages, local=local_pages)

@@ -53,6 +53,10 @@ def is_missing_on_fast_tier(job: Job, archive: ResultArchive | None, name: str) 
 
     The local engine makes Markdown on every tier, so that code written for the provider also works in a fallback.
     """
-    if job.tier != "fast" or name not in OPTIONAL_ON_FAST_TIER or job.provenance in {Provenance.MOCK, Provenance.LOCAL}:
+    if (
+        job.tier != "fast"
+        or name not in OPTIONAL_ON_FAST_TIER
+        or job.provenance in {Provenance.STAND_IN, Provenance.ROUTED}
+    ):
         return False
     return archive is None or OPTIONAL_ON_FAST_TIER[name] not in archive.parts

@@ -166,7 +166,7 @@ def _is_local(client: Client, job: Mapping[str, Any]) -> bool:
     if has_local_kind or has_local_only_tag(job["tags"]):
         return True
     mode = job.get("mode") or call(client, "GET", "/v1/mode")["mode"]
-    return Mode(mode) is Mode.MOCK
+    return Mode(mode) is Mode.LOCAL
 
 
 def _describe_continuing(client: Client, job: Mapping[str, Any], *, has_server: bool) -> str:

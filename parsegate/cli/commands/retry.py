@@ -160,7 +160,7 @@ def _describe_cost(jobs: int, uploads: Sequence[Json]) -> str:
 
 def _as_quoted(body: Json, quote: Json) -> Json:
     """A retry that was shown as local must not upload if the mode changes meanwhile."""
-    return {**body, "only_if_local": True} if quote["mode"] == Mode.MOCK else body
+    return {**body, "only_if_local": True} if quote["mode"] == Mode.LOCAL else body
 
 
 def _retry_all(client: Client, bodies: Mapping[str, Json], as_json: bool) -> bool:

@@ -270,7 +270,7 @@ def print_mode(settings: Settings, *, simulator: bool = False) -> None:
     from models.trial.open_data import is_trial
 
     has_provider = settings.api_key is not None or simulator
-    configured = settings.mode or (Mode.REAL if has_provider else Mode.MOCK)
+    configured = settings.mode or (Mode.REAL if has_provider else Mode.LOCAL)
     effective = effective_mode(configured, settings.mode_source, names_local_mode=settings.names_local_mode)
     provider_name = redact_url(settings.base_url)
     if is_trial():
@@ -278,7 +278,7 @@ def print_mode(settings: Settings, *, simulator: bool = False) -> None:
         provider_name = f"the simulator at {provider_name}" if is_separate else "the simulator"
     description = {
         Mode.REAL: f"documents are parsed by {provider_name}",
-        Mode.MOCK: "documents are parsed locally, at no cost",
+        Mode.LOCAL: "documents are parsed locally, at no cost",
         Mode.HYBRID: f"documents are parsed by {provider_name}, or locally during an outage",
     }[effective.mode]
     source = (

@@ -41,7 +41,7 @@ from parsegate.cli.parse.stale import NamedFolders
 from parsegate.cli.quote_notes import read_rate
 from parsegate.cli.submission_options import check_document_id, exclude_option, submission_options
 
-MODES: Final = {"local": Mode.MOCK, "real": Mode.REAL, "hybrid": Mode.HYBRID}
+MODES: Final = {"local": Mode.LOCAL, "real": Mode.REAL, "hybrid": Mode.HYBRID}
 NO_INPUTS: Final = "Found no documents to parse. Hidden files and earlier results are skipped."
 
 

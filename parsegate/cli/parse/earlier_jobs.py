@@ -205,7 +205,7 @@ class EarlierJobs:
 
     def _is_free(self, job: Job) -> bool:
         mode = job.mode or self._server.active_mode
-        is_local = job.is_local_only or job.is_non_document or mode is Mode.MOCK
+        is_local = job.is_local_only or job.is_non_document or mode is Mode.LOCAL
         if job.state in UNSENT:
             return is_local
         if self._server.own is not None:

@@ -98,7 +98,7 @@ def is_needlessly_paid(job: Job, entry: Entry, run: Run) -> bool:
     """Whether an unsent job would go to the provider, now or after a switch, although this run parses locally."""
     if run.origin != Origin.LOCAL_PARSER or run.is_kept_local or _is_protected(job, run):
         return False
-    cannot_be_replaced = run.has_document_id and run.server_mode is Mode.MOCK
+    cannot_be_replaced = run.has_document_id and run.server_mode is Mode.LOCAL
     return is_for_provider(job, entry, run) or not cannot_be_replaced
 
 

@@ -62,7 +62,7 @@ class OwnServer:
             return False
         if self.has_begun_cleanup:
             return False  # Nothing was waiting before, and its own deletions need its workers.
-        is_not_local = (Job.mode.is_null() | (Job.mode != Mode.MOCK)) & ~is_local_only()
+        is_not_local = (Job.mode.is_null() | (Job.mode != Mode.LOCAL)) & ~is_local_only()
         with reading():
             return bool(
                 Job.select().where(Job.state.not_in(list(FINAL)), is_not_local).exists()
@@ -88,7 +88,7 @@ class OwnServer:
     @cached_property
     def stopped_local_parses(self) -> set[str]:
         """The ids of the jobs that the local parser had begun. It finishes them, whatever the mode is now."""
-        is_local = (Attempt.state == AttemptState.OPEN) & (Attempt.provenance == Provenance.MOCK)
+        is_local = (Attempt.state == AttemptState.OPEN) & (Attempt.provenance == Provenance.STAND_IN)
         query = Job.select(Job.job_id).join(Attempt).where(Job.state == JobState.INGESTING, is_local)
         with reading():
             return {str(row.job_id) for row in query}

@@ -372,7 +372,7 @@ def is_quoted_as_long_sheet(client: Client, task: Task, fields: Mapping[str, Any
 def _kept_pages(client: Client, job: Job) -> PageSet:
     """Return the pages that routing kept local for a job."""
     pages = client.request("GET", f"/v1/documents/{job.job_id}/result", params={"format": "json"}).json()["pages"]
-    return PageSet.of(page["page_number"] for page in pages if page["provenance"] == Provenance.LOCAL)
+    return PageSet.of(page["page_number"] for page in pages if page["provenance"] == Provenance.ROUTED)
 
 
 def _quote_local_pages(client: Client, item: Input, page_ranges: Mapping[str, Any]) -> PageSet:

@@ -107,7 +107,7 @@ class Job:
     @property
     def stays_local(self) -> bool:
         """Whether its own mode or tag keeps it from the provider, whatever the server's mode."""
-        return self.mode == Mode.MOCK or self.is_local_only
+        return self.mode == Mode.LOCAL or self.is_local_only
 
     @property
     def price(self) -> JobPrice | None:
@@ -150,4 +150,4 @@ class Job:
     def is_all_local(self) -> bool:
         """Whether it has a result, none of whose pages came from the provider."""
         local_pages = self.local_pages + len(PageSet.parse(self.fallback_pages))
-        return self.provenance == Provenance.MOCK or local_pages == self.parsed_pages
+        return self.provenance == Provenance.STAND_IN or local_pages == self.parsed_pages

@@ -215,7 +215,7 @@ class Runner:
             return
         self._provider_checked, status = now, self._client.request("GET", "/v1/mode").json()
         causes = [str(endpoint["why"]) for endpoint in status["endpoints"] if endpoint["state"] != "closed"]
-        if not causes or status["mode"] == Mode.MOCK:
+        if not causes or status["mode"] == Mode.LOCAL:
             self._provider_seen = now
         elif "HTTP 401" in causes[0] or now > self._provider_seen + MAX_OUTAGE_S:
             raise ProviderUnavailable(

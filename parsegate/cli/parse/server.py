@@ -155,7 +155,7 @@ def open_server(
         elif settings.client_token is None and settings.amqp_url is None:
             create_data_dir(settings)
             # Like --mode local, an override leaves the installation's mode and its paid work alone.
-            own_mode = mode if override is None else Mode.MOCK
+            own_mode = mode if override is None else Mode.LOCAL
             start = partial(_embedded_stack, settings, simulator=simulator, note=note, mode=own_mode)
             own = stack.enter_context(_local_server(settings.data_dir, start, note, own_mode))
         client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
@@ -203,7 +203,7 @@ def open_scratch_server(settings: Settings, note: Note) -> Iterator[Server]:
     """Start an idle server for the local parser, whose data is deleted when this command ends."""
     with tempfile.TemporaryDirectory(prefix="parsegate-local-") as folder:
         settings = settings.model_copy(update={"data_dir": Path(folder), "database_url": None, "results_url": None})
-        with open_server(settings, simulator=False, mode=Mode.MOCK, note=note) as server:
+        with open_server(settings, simulator=False, mode=Mode.LOCAL, note=note) as server:
             yield replace(server, is_scratch=True)
 
 
@@ -249,7 +249,7 @@ def _start_unless_running(
                     raise
         # The lock file gets the URL once the server is ready. The URL file may be left from an earlier one.
         url = read_line(folder / LOCK_FILE)
-        if url and (mode is Mode.MOCK or not url.endswith(OFFLINE_MARK)):
+        if url and (mode is Mode.LOCAL or not url.endswith(OFFLINE_MARK)):
             break
         fcntl.flock(users, fcntl.LOCK_UN)  # Otherwise that server would stay for this command.
         if polls == 0:
@@ -268,9 +268,9 @@ def _embedded_stack(settings: Settings, *, simulator: bool, note: Note, mode: Mo
     configure_logs(logging.INFO if os.environ.get("PARSEGATE_DEBUG") else logging.CRITICAL)
     # The public URL does not lead to this short-lived port, so poll instead of waiting for webhooks.
     settings = settings.model_copy(update={"public_url": None})
-    is_offline = mode is Mode.MOCK and not simulator
+    is_offline = mode is Mode.LOCAL and not simulator
     if is_offline:
-        settings = settings.model_copy(update={"api_key": None, "mode": Mode.MOCK})
+        settings = settings.model_copy(update={"api_key": None, "mode": Mode.LOCAL})
     elif mode is not None and not simulator:
         check_startup_settings(settings.model_copy(update={"mode": mode}))
 

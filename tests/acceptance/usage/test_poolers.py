@@ -304,7 +304,7 @@ def test_installations_in_two_schemas_are_independent(url, admin):
         with opened(url, f"-csearch_path%3D{schema}"):
             assert len(migrate()) == len(steps())
             assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.REAL
-            runtime_settings.set_mode(Mode.MOCK, Mode.REAL, initiator="a person", now=datetime.now(UTC))
+            runtime_settings.set_mode(Mode.LOCAL, Mode.REAL, initiator="a person", now=datetime.now(UTC))
             with admission_lock():
                 lock_exclusively()
                 keys |= set(database.execute_sql(locks))

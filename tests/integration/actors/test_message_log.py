@@ -36,7 +36,7 @@ BROKER = EmbeddedBroker(middleware=[])
 
 @pytest.fixture(params=KINDS)
 def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator) -> Iterator[World]:
-    with state_of(request.param, tmp_path), world_of(simulator, tmp_path, mode=Mode.MOCK) as built:
+    with state_of(request.param, tmp_path), world_of(simulator, tmp_path, mode=Mode.LOCAL) as built:
         yield built
 
 

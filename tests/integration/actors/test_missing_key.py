@@ -77,7 +77,7 @@ def test_the_count_begins_again_after_rabbitmq_was_unreachable(start, proxy, mon
 
 def test_the_wait_ends_when_another_worker_has_switched_to_local_mode(start, add_worker):
     def switch():
-        configure_mode(Mode.MOCK, now=server_now())
+        configure_mode(Mode.LOCAL, now=server_now())
         add_worker()
 
     assert start({3: switch}) == 3

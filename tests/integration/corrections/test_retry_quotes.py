@@ -116,7 +116,7 @@ def test_a_job_that_was_just_cancelled_is_retried_once_its_attempt_has_ended(sit
 @pytest.mark.parametrize("is_bulk", [False, True])
 def test_a_retry_that_was_reviewed_as_local_is_not_uploaded_after_a_switch(site, visitor, is_bulk):
     job = cancelled(site)
-    set_mode(Mode.MOCK, Mode.REAL, initiator="test", now=site.world.now())
+    set_mode(Mode.LOCAL, Mode.REAL, initiator="test", now=site.world.now())
     if is_bulk:
         path = "/dashboard/jobs/bulk"
         review = visitor.post(path, {"form_key": visitor.form_key(), "do": "retry", "all": "on"})

@@ -141,7 +141,7 @@ class Site:
 
     def set_key(self, has_key):
         """Without a key, a server is in local mode."""
-        self.world.mode = Mode.REAL if has_key else Mode.MOCK
+        self.world.mode = Mode.REAL if has_key else Mode.LOCAL
         configure_mode(self.world.mode, now=self.world.now())
         self.world.services.flags.invalidate()
 

@@ -29,7 +29,7 @@ def test_the_quote_covers_the_bill(site, name):
 def test_the_quote_of_a_redo_covers_a_file_that_an_earlier_release_estimated(site):
     site.http.headers["Authorization"] = f"Bearer {site.gateway.token(TokenScope.ADMIN)}"
     with priced_as_ordinary_text():
-        run(site, submit(site, mail(attachment=PICTURE * 10), "a.txt", mode=Mode.MOCK.value))
+        run(site, submit(site, mail(attachment=PICTURE * 10), "a.txt", mode=Mode.LOCAL.value))
 
     request = {"provenance": "mock", "upload_local": True, "since": "1d"}
     redo = site.http.post("/v1/redo", json=request).raise_for_status().json()

@@ -136,7 +136,7 @@ def test_a_declared_non_document_is_free_only_with_the_field(site, documents_onl
 
 
 def test_a_redo_leaves_out_a_non_document_that_was_submitted_without_the_field(site):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     large = SETTINGS * 40_000
     documents = {"report.v2.txt": SETTINGS, "stdin.txt": SETTINGS, "contract": pdf(1)}
     others = {"large.log": large, "large.key": large, "scan.json": pdf(1)}

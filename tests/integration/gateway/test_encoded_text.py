@@ -194,7 +194,7 @@ def test_a_retry_with_paid_pages_goes_on(site):
 
 def test_a_redo_skips_the_local_mail_of_earlier_releases(site, monkeypatch):
     monkeypatch.setattr(redo, "MAX_JOBS", 2)
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     with priced_as_ordinary_text():
         for name in ("a.eml", "Inbox", "a.mbox.txt", "stdin.txt", "chosen.txt"):
             run(site, submit(site, mailbox(), name))

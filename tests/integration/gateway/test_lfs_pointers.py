@@ -76,7 +76,7 @@ def test_a_quote_marks_it_and_prices_the_other_files(site):
 
 
 def test_a_redo_leaves_out_the_result_of_an_earlier_release(site):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("actors.steps.budget_check._count_pages", lambda *_: PageCount(1, guessed=True, kind="text"))
         for name, content in {"a.docx": POINTER, "guide.md": GUIDE_TO_POINTERS}.items():

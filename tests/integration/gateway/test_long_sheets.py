@@ -107,7 +107,7 @@ def test_a_choice_of_local_mode_gives_no_warning(site):
 
 
 def test_a_redo_leaves_out_the_whole_result_of_an_earlier_release(site):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(ParserPool, "has_long_sheet", lambda *_: False)
         parse(site)

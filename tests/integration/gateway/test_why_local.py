@@ -17,7 +17,7 @@ from tests.support.serving_site import site_of
     ("mode", "budget", "name", "expected"),
     [
         (Mode.REAL, None, "a.pdf", (False, False)),
-        (Mode.MOCK, None, "a.pdf", (False, False)),
+        (Mode.LOCAL, None, "a.pdf", (False, False)),
         (Mode.REAL, 0, "a.pdf", (True, False)),
         (Mode.REAL, None, "a.eml", (False, True)),
     ],

@@ -187,7 +187,7 @@ def test_cancel_is_idempotent_and_rejects_finished_jobs(world: World) -> None:
     assert Delivery.select().where(Delivery.job == job.job_id).count() == 1
     with pytest.raises(NotFound):
         cancel_job(UUID(int=7), initiator="me", now=world.now(), instance="test-instance", exchange=True)
-    world.mode = Mode.MOCK
+    world.mode = Mode.LOCAL
     path = world.folder / "done.txt"
     path.write_text("Done.")
     done = world.run_until(world.submit_file(path))
@@ -224,7 +224,7 @@ def test_a_document_has_one_job_at_a_time_whichever_is_retried(world: World) -> 
     third = create_retry(second, initiator="me", token=None, now=world.now(), due_at=world.now())
     assert create_retry(first, initiator="me", token=None, now=world.now(), due_at=world.now()) == third
     cancelled(world, third)
-    world.mode = Mode.MOCK
+    world.mode = Mode.LOCAL
     last = world.run_until(create_retry(first, initiator="me", token=None, now=world.now(), due_at=world.now()))
     assert (last.state, last.redoes) == (JobState.COMPLETED, third.job_id)
     assert {find_replacement(job) for job in (first, second, third)} == {last}

@@ -292,9 +292,9 @@ def test_an_event_that_comes_before_the_answer_binds_only_its_own_attempt(world:
     )
 
 
-@pytest.mark.parametrize("provenance", [Provenance.REAL, Provenance.MOCK])
+@pytest.mark.parametrize("provenance", [Provenance.REAL, Provenance.STAND_IN])
 def test_event_for_unsent_attempt_is_logged_and_changes_nothing(world: World, provenance: Provenance) -> None:
-    world.mode = Mode.MOCK if provenance is Provenance.MOCK else Mode.REAL
+    world.mode = Mode.LOCAL if provenance is Provenance.STAND_IN else Mode.REAL
     job = world.submit_file(copy_sample(world))
     while (attempt := attempts.active_attempt(job.job_id)) is None:
         world.handle(world.queue.popleft())
@@ -377,9 +377,9 @@ def test_a_timeout_of_the_provider_is_tried_once_more(world: World) -> None:
 
 
 def test_in_mock_mode_nothing_is_sent(world: World) -> None:
-    world.mode = Mode.MOCK
+    world.mode = Mode.LOCAL
     job = world.run_until(world.submit_file(copy_sample(world)))
-    assert (job.state, job.provenance, job.cost) == (JobState.COMPLETED, Provenance.MOCK, 0)
+    assert (job.state, job.provenance, job.cost) == (JobState.COMPLETED, Provenance.STAND_IN, 0)
     assert ONE_PAGE.snippet in markdown_of(world, job)
     assert world.stats()["requests"] == 0
 
@@ -388,7 +388,7 @@ def test_an_attempt_in_doubt_never_falls_back(world: World) -> None:
     world.mode = Mode.HYBRID
     world.faults(create_answer_lost=1.0)
     job = world.run_until(world.submit_file(copy_sample(world)), JobState.IN_DOUBT)
-    world.mode = Mode.MOCK
+    world.mode = Mode.LOCAL
     world.faults(create_answer_lost=0.0)
     ended = world.run_until(job)
     assert (ended.state, ended.provenance) == (JobState.COMPLETED, Provenance.REAL)

@@ -100,7 +100,7 @@ def test_the_tag_outranks_an_admins_mode_and_a_quote_says_so(site, sent):
 
 
 def test_a_message_that_was_accepted_in_local_mode_stays_local_after_a_switch(site, sent):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     job = site.world.submit_sample(tags=[TAG])
     site.world.mode = Mode.REAL
     assert (site.wait(str(job.job_id)).provenance, sent) == ("mock", [])
@@ -193,7 +193,7 @@ def test_a_late_tag_reaches_every_job_of_its_document(site, sent):
 
 
 def test_a_repeated_message_with_the_tag_protects_a_result_from_redo(site, sent):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     job = site.wait(str(site.world.submit_sample(document_id="own").job_id))
     site.world.submit(Submission(document_id="own", source=job.document.source, tags=(TAG,)))
     site.world.mode = Mode.REAL
@@ -219,7 +219,7 @@ def test_the_tag_protects_its_document_and_not_the_same_bytes(site, sent):
 def test_redo_names_its_documents_and_tells_fallbacks_from_deliberate_ones(site):
     daily_budget(site, 0)
     site.wait(submit(site, pdf(1), "fallback.pdf"))
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     site.wait(submit(site, pdf(2), "deliberate.pdf"))
     site.wait(submit(site, pdf(3), "protected.pdf", tags=TAG))
     old = site.wait(submit(site, pdf(4), "old.pdf"))

@@ -308,39 +308,39 @@ def test_mode_override_lasts_until_setting_changes(state: str) -> None:
     runtime_settings.set_mode(Mode.HYBRID, Mode.REAL, initiator="ann", now=NOW)
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.HYBRID
     assert "ann" in runtime_settings.effective_mode(Mode.REAL).source
-    assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.MOCK
+    assert runtime_settings.effective_mode(Mode.LOCAL).mode is Mode.LOCAL
 
 
 def test_mode_override_is_relative_to_worker_settings(state: str) -> None:
     """A gateway without an API key defaults to mock, but its switch to mock must still stop workers in real mode."""
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
-    assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.REAL
-    runtime_settings.set_mode(Mode.MOCK, Mode.MOCK, initiator="ann", now=NOW)
-    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK
-    assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.MOCK
+    assert runtime_settings.effective_mode(Mode.LOCAL).mode is Mode.REAL
+    runtime_settings.set_mode(Mode.LOCAL, Mode.LOCAL, initiator="ann", now=NOW)
+    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.LOCAL
+    assert runtime_settings.effective_mode(Mode.LOCAL).mode is Mode.LOCAL
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
-    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK, "a worker that starts again changes nothing"
+    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.LOCAL, "a worker that starts again changes nothing"
     runtime_settings.set_mode(Mode.HYBRID, Mode.REAL, initiator="ann", now=NOW)
-    runtime_settings.configure_mode(Mode.MOCK, now=NOW, is_explicit=True)
-    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK
+    runtime_settings.configure_mode(Mode.LOCAL, now=NOW, is_explicit=True)
+    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.LOCAL
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.REAL, "a switch that was undone stays so"
 
 
 def test_mode_override_set_before_first_worker_starts_is_kept(state: str) -> None:
-    runtime_settings.set_mode(Mode.MOCK, Mode.HYBRID, initiator="ann", now=NOW)
+    runtime_settings.set_mode(Mode.LOCAL, Mode.HYBRID, initiator="ann", now=NOW)
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
     now = runtime_settings.effective_mode(Mode.REAL)
-    assert (now.mode, "ann" in now.source) == (Mode.MOCK, True)
+    assert (now.mode, "ann" in now.source) == (Mode.LOCAL, True)
 
 
 def test_mode_override_takes_effect_within_cache_time(state: str) -> None:
     passed = [0.0]
     mode = runtime_settings.Cached(lambda: runtime_settings.effective_mode(Mode.REAL).mode, lambda: passed[0])
     assert mode() is Mode.REAL
-    runtime_settings.set_mode(Mode.MOCK, Mode.REAL, initiator="ann", now=NOW)
+    runtime_settings.set_mode(Mode.LOCAL, Mode.REAL, initiator="ann", now=NOW)
     passed[0] += runtime_settings.CACHE_S
-    assert mode() is Mode.MOCK
+    assert mode() is Mode.LOCAL
 
 
 def test_instance_id_is_created_once(state: str) -> None:

@@ -36,7 +36,7 @@ from tests.integration.local_mode.installation import (
 
 PATHS = [Path(folder, f"{name}.pdf") for folder in ("in", "in2") for name in "ab"]
 OUTPUTS = ["out", "out", "out", "out2", None]
-PROCESSES = [LIVE, LIVE, LIVE, KEYLESS, LOCAL, Process(has_key=False, mode=Mode.MOCK)]
+PROCESSES = [LIVE, LIVE, LIVE, KEYLESS, LOCAL, Process(has_key=False, mode=Mode.LOCAL)]
 UPLOADING = ("--upload-local", "--mode=real")
 TAG = "--tag=local-only"
 MAX_LOG_LINES = 10
@@ -212,7 +212,7 @@ class History:
         paths = [source] if Path(source).is_file() else sorted(Path(source).glob("*.pdf"))
         contents = {path: sha256_of(path) for path in paths}
         # A command with its own server has that server's settings.
-        has_setting = self._has_own_server and self._process.mode is Mode.MOCK
+        has_setting = self._has_own_server and self._process.mode is Mode.LOCAL
         is_choice = self._is_choice(flag) or (has_setting and flag not in UPLOADING)
         is_refused = self._is_refused(flag) or (has_setting and flag == "--upload-local")
         is_local = is_choice or (not self._process.has_key and flag not in UPLOADING)
@@ -251,7 +251,7 @@ class History:
         arguments = arguments if flag in (None, "setting") else [*arguments, flag]
         is_own = is_run and self._has_own_server
         self.log.append(f"{environment or ''} {' '.join(arguments)} (own server: {is_own}, {note})")
-        own_process = Process(self._process.has_key, Mode.MOCK) if environment else self._process
+        own_process = Process(self._process.has_key, Mode.LOCAL) if environment else self._process
         if is_own and flag != "--mode=local":
             self._note_start(self._process, own_process)
         if is_run:
@@ -279,7 +279,7 @@ class History:
         return set(self._tagged_documents.values())
 
     def _is_choice_of(self, process):
-        return self._switch == "mock" or (process.mode is Mode.MOCK and self._switch != "real")
+        return self._switch == "mock" or (process.mode is Mode.LOCAL and self._switch != "real")
 
     def _is_choice(self, flag):
         return flag in ("--mode=local", "setting") or (self._is_server_choice and flag not in UPLOADING)
@@ -289,7 +289,7 @@ class History:
 
     def _needs_key(self):
         """Whether a start without a key would leave jobs waiting for it."""
-        has_lasting_switch = self._switch == "real" and self._process.mode is Mode.MOCK
+        has_lasting_switch = self._switch == "real" and self._process.mode is Mode.LOCAL
         return has_lasting_switch or any(job.mode is Mode.REAL and job.state not in FINAL for job in self._jobs())
 
     def _note_start(self, before, after):

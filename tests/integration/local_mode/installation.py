@@ -47,7 +47,7 @@ class Process:
 
 LIVE = Process()
 KEYLESS = Process(has_key=False)
-LOCAL = Process(mode=Mode.MOCK)
+LOCAL = Process(mode=Mode.LOCAL)
 
 
 def write(path, pages=2):

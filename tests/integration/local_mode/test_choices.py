@@ -29,7 +29,7 @@ CHOICES = {
     "both settings": lambda site: site.restart(LOCAL),
     "the gateway's setting": lambda site: site.restart(LOCAL, workers=LIVE),
     "the workers' setting": lambda site: site.restart(LIVE, workers=LOCAL),
-    "a setting without a key": lambda site: site.restart(Process(has_key=False, mode=Mode.MOCK)),
+    "a setting without a key": lambda site: site.restart(Process(has_key=False, mode=Mode.LOCAL)),
 }
 server_choices = pytest.mark.parametrize("choose", CHOICES.values(), ids=list(CHOICES))
 
@@ -240,7 +240,7 @@ def test_a_fallback_is_bought_after_the_outage(site, again):
 def test_a_fallback_for_want_of_budget_is_bought_by_a_redo(site, monkeypatch):
     content = write("a.pdf")
     settings = site.world.services.settings
-    monkeypatch.setitem(vars(settings), "on_budget_exhausted", OnExhausted.MOCK)
+    monkeypatch.setitem(vars(settings), "on_budget_exhausted", OnExhausted.LOCAL)
     with site.budget(0):
         job_id = site.submit("a.pdf")
         site.finish_jobs()

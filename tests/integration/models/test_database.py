@@ -64,7 +64,7 @@ def test_idle_transaction_is_terminated_and_rolled_back(postgres: str, goes_on: 
     (timeout,) = database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone()
     assert timeout == "11s"
     with pytest.raises(StoreUnavailable), transaction():
-        runtime_settings.set_mode(Mode.MOCK, Mode.REAL, initiator="a person", now=datetime.now(UTC))
+        runtime_settings.set_mode(Mode.LOCAL, Mode.REAL, initiator="a person", now=datetime.now(UTC))
         (session,) = database.execute_sql("SELECT pg_backend_pid()").fetchone()
         database.execute_sql("SET LOCAL idle_in_transaction_session_timeout = '50ms'")
         with psycopg.connect(postgres, autocommit=True) as others:
@@ -194,7 +194,7 @@ def test_slow_mode_read_does_not_block_other_readers() -> None:
 
     def read() -> Mode:
         both.wait()
-        return Mode.MOCK
+        return Mode.LOCAL
 
     mode = runtime_settings.Cached(read, lambda: 0.0)
     found: list[Mode] = []
@@ -203,8 +203,8 @@ def test_slow_mode_read_does_not_block_other_readers() -> None:
         thread.start()
     for thread in threads:
         thread.join()
-    assert found == [Mode.MOCK] * 2
-    assert mode() is Mode.MOCK
+    assert found == [Mode.LOCAL] * 2
+    assert mode() is Mode.LOCAL
 
 
 def test_slow_mode_read_does_not_overwrite_a_newer_value() -> None:
@@ -212,14 +212,14 @@ def test_slow_mode_read_does_not_overwrite_a_newer_value() -> None:
 
     def read() -> Mode:
         if seconds[0]:
-            return Mode.MOCK
+            return Mode.LOCAL
         seconds[0] = runtime_settings.CACHE_S / 2
-        assert mode() is Mode.MOCK, "somebody else asks meanwhile"
+        assert mode() is Mode.LOCAL, "somebody else asks meanwhile"
         return Mode.REAL
 
     mode = runtime_settings.Cached(read, lambda: seconds[0])
     assert mode() is Mode.REAL
-    assert mode() is Mode.MOCK
+    assert mode() is Mode.LOCAL
 
 
 def mode_of(path: Path) -> int:
@@ -267,18 +267,18 @@ def test_another_process_closing_sqlite_does_not_remove_the_wal(tmp_path: Path) 
     """
     with state_of("sqlite", tmp_path):
         later = threading.Thread(target=_connect_and_leave)
-        runtime_settings.set_mode(Mode.HYBRID, Mode.MOCK, initiator="first", now=datetime.now(UTC))
+        runtime_settings.set_mode(Mode.HYBRID, Mode.LOCAL, initiator="first", now=datetime.now(UTC))
         later.start()
         later.join()
         file = Path(str(database.obj.database))
         assert _read_elsewhere(file) == "first"
         assert file.with_name(f"{file.name}-wal").exists()
-        runtime_settings.set_mode(Mode.HYBRID, Mode.MOCK, initiator="second", now=datetime.now(UTC))
+        runtime_settings.set_mode(Mode.HYBRID, Mode.LOCAL, initiator="second", now=datetime.now(UTC))
         assert _read_elsewhere(file) == "second"
 
 
 def _connect_and_leave() -> None:
-    runtime_settings.effective_mode(Mode.MOCK)
+    runtime_settings.effective_mode(Mode.LOCAL)
     close_connection()
 
 

@@ -16,27 +16,27 @@ STARTS = {
     "MODE=real": KEY | {"PARSEGATE_MODE": "real"},
     "MODE=hybrid": KEY | {"PARSEGATE_MODE": "hybrid"},
 }
-SWITCHES = {"set local": Mode.MOCK, "set real": Mode.REAL, "set hybrid": Mode.HYBRID}
+SWITCHES = {"set local": Mode.LOCAL, "set real": Mode.REAL, "set hybrid": Mode.HYBRID}
 
 
 @pytest.mark.parametrize(
     ("history", "expected"),
     [
-        ("key, set local, no key, key", Mode.MOCK),
-        ("no key, set local, key", Mode.MOCK),
-        ("set local, no key, key", Mode.MOCK),
-        ("key, set local, MODE=local, key", Mode.MOCK),
-        ("MODE=real, set local, no key, MODE=real", Mode.MOCK),
-        ("MODE=real, set local, no key, set local, MODE=real", Mode.MOCK),
-        ("MODE=hybrid, set local, key, no key, MODE=hybrid", Mode.MOCK),
-        ("no key, set local, key, MODE=real, no key, MODE=real", Mode.MOCK),
-        ("key, set local, no key, MODE=hybrid", Mode.MOCK),
-        ("no key, set local, MODE=real", Mode.MOCK),
-        ("MODE=real, set local, MODE=local, MODE=real", Mode.MOCK),
+        ("key, set local, no key, key", Mode.LOCAL),
+        ("no key, set local, key", Mode.LOCAL),
+        ("set local, no key, key", Mode.LOCAL),
+        ("key, set local, MODE=local, key", Mode.LOCAL),
+        ("MODE=real, set local, no key, MODE=real", Mode.LOCAL),
+        ("MODE=real, set local, no key, set local, MODE=real", Mode.LOCAL),
+        ("MODE=hybrid, set local, key, no key, MODE=hybrid", Mode.LOCAL),
+        ("no key, set local, key, MODE=real, no key, MODE=real", Mode.LOCAL),
+        ("key, set local, no key, MODE=hybrid", Mode.LOCAL),
+        ("no key, set local, MODE=real", Mode.LOCAL),
+        ("MODE=real, set local, MODE=local, MODE=real", Mode.LOCAL),
         ("no key, set local, key, set real, key", Mode.REAL),
-        ("no key, set local, key, set real, no key", Mode.MOCK),
+        ("no key, set local, key, set real, no key", Mode.LOCAL),
         ("key, set hybrid, key", Mode.HYBRID),
-        ("key, set hybrid, no key", Mode.MOCK),
+        ("key, set hybrid, no key", Mode.LOCAL),
         ("key, no key, key", Mode.REAL),
         ("MODE=local, key", Mode.REAL),
     ],

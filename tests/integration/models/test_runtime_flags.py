@@ -21,10 +21,10 @@ def state(request, tmp_path):
 
 def test_flags_hold_the_mode_and_the_quota_state():
     assert (read_flags().mode(Mode.REAL).mode, read_flags().exhausted) == (Mode.REAL, None)
-    set_mode(Mode.MOCK, Mode.REAL, initiator="ann", now=NOW)
+    set_mode(Mode.LOCAL, Mode.REAL, initiator="ann", now=NOW)
     mark_exhausted(NOW + timedelta(hours=1), "402", now=NOW)
     flags = read_flags()
-    assert (flags.mode(Mode.REAL).mode, flags.exhausted) == (Mode.MOCK, Exhausted(NOW + timedelta(hours=1), "402"))
+    assert (flags.mode(Mode.REAL).mode, flags.exhausted) == (Mode.LOCAL, Exhausted(NOW + timedelta(hours=1), "402"))
 
 
 @pytest.mark.parametrize("orphans", [0, 2])

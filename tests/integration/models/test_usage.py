@@ -69,7 +69,7 @@ def spending(state: str) -> None:
     settled(twice, 10_000)
     settled(twice, 5_500, NOON + timedelta(days=1))
     settled(a_job(tenant="acme", tags=["q4"], user_id=USERS[1], tier="fast"), 1_000)
-    settled(a_job(tenant="other", tier="fast"), 0, provenance=Provenance.MOCK)
+    settled(a_job(tenant="other", tier="fast"), 0, provenance=Provenance.STAND_IN)
     settled(a_job(tenant="other"), None)
 
 

@@ -89,7 +89,7 @@ def test_the_advice_says_that_a_server_may_buy_the_rest_of_the_job(site, state):
 @pytest.mark.usefixtures("without_server")
 @pytest.mark.parametrize(
     ("fields", "active_mode"),
-    [({"mode": "mock"}, Mode.REAL), ({"tags": ["local-only"]}, Mode.REAL), ({}, Mode.MOCK)],
+    [({"mode": "mock"}, Mode.REAL), ({"tags": ["local-only"]}, Mode.REAL), ({}, Mode.LOCAL)],
     ids=["own mode", "tag", "active mode"],
 )
 def test_the_advice_for_a_local_job_names_no_bill(site, fields, active_mode):
@@ -105,7 +105,7 @@ def test_the_advice_for_a_local_job_names_no_bill(site, fields, active_mode):
 def test_pages_that_were_parsed_before_a_switch_to_local_mode_are_billed(site):
     job_id = site.world.run_until(site.world.submit_sample(), JobState.PARSING).job_id
     Job.update(state=JobState.INGESTING).where(Job.job_id == job_id).execute()
-    set_mode(Mode.MOCK, Mode.REAL, initiator="me", now=site.world.now())
+    set_mode(Mode.LOCAL, Mode.REAL, initiator="me", now=site.world.now())
 
     assert "billed" in cancel(site, "--unsent", str(job_id)).stderr
 

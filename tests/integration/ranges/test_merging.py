@@ -94,11 +94,13 @@ def test_a_retry_pays_only_for_the_failed_pages(site, hooks, asked):
 @pytest.mark.parametrize(("local", "ranges", "provenance"), [([1, 3], ["2,4"], "mixed"), ([1, 2, 3, 4], [], "local")])
 def test_kept_pages_are_free_and_every_page_has_its_reason(site, asked, local, ranges, provenance):
     job_id = submit(site, 4, tier="cost_effective")
-    pages = tuple(ParsedPage(number, "Easy.", "Easy.", provenance=Provenance.LOCAL, reason="prose") for number in local)
+    pages = tuple(
+        ParsedPage(number, "Easy.", "Easy.", provenance=Provenance.ROUTED, reason="prose") for number in local
+    )
     rest, job = PageSet.parse("1-4") - PageSet.of(local), get_snapshot(uuid_of(job_id))
     reasons = dict.fromkeys(rest, "table")
     part = Part(
-        parsed=ParsedDocument(pages), provenance=Provenance.LOCAL, why="routed", remaining=rest, reasons=reasons
+        parsed=ParsedDocument(pages), provenance=Provenance.ROUTED, why="routed", remaining=rest, reasons=reasons
     )
     store_part(site.world.services, job, part)
     job = run(site, job_id)

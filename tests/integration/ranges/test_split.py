@@ -137,7 +137,7 @@ def test_redo_pays_only_for_the_fallback_pages(site, asked):
     daily_budget(site, 12)
     job_id = submit(site, 7, tier="cost_effective", split="true")
     run(site, job_id)
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     next_day(site)
     job = run(site, job_id)
     assert (job["state"], job["provenance"], job["fallback_pages"]) == ("completed", "mixed", "5-7")
@@ -164,7 +164,7 @@ def test_the_share_of_pages_that_may_fail_refers_to_the_whole_document(site, las
 
 
 def test_a_page_that_the_local_parser_failed_on_points_to_redo(site):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     job = run(site, submit(site, mixed_pdf("pS")))
     assert job["failed_pages"] == [2]
     assert "jobs redo" in job["warnings"][0]

@@ -66,7 +66,7 @@ def test_a_copy_counts_as_cached_and_the_dashboard_shows_the_same_saving(site):
 
 
 def test_a_fallback_page_counts_as_mock(site):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     run(site, submit(site, 2))
     assert pages_by(site, "provenance") == {"mock": 2}
 

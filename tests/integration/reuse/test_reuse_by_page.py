@@ -252,7 +252,7 @@ def test_an_old_result_of_a_file_without_an_extension_is_reused_under_any_name(s
 def test_a_fallback_keeps_the_paid_pages_and_its_own_are_never_copied(site):
     content = pdf(4)
     run(site, select(site, content, "1-2"))
-    settings = site.world.services.settings.model_copy(update={"on_budget_exhausted": OnExhausted.MOCK})
+    settings = site.world.services.settings.model_copy(update={"on_budget_exhausted": OnExhausted.LOCAL})
     site.world.services = replace(site.world.services, settings=settings)
     daily_budget(site, 0)
     assert provenances(site, run(site, submit(site, content))["job_id"]) == ["cached"] * 2 + ["mock"] * 2

@@ -111,7 +111,7 @@ def test_a_retry_parses_the_old_local_pages_again(site, asked, earlier_release):
 
 
 def test_a_redo_parses_the_old_local_pages_again(site, asked, earlier_release):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     with earlier_release(1):
         old = run(site, routed(site, "pT"))["job_id"]
     admin = {"Authorization": f"Bearer {site.gateway.token(TokenScope.ADMIN)}"}
@@ -120,7 +120,7 @@ def test_a_redo_parses_the_old_local_pages_again(site, asked, earlier_release):
     assert (origins(site, old), asked, is_wrong(site, old)) == ([LOCAL, PAID], ["2"], False)
 
 
-@pytest.mark.parametrize(("mode", "paid"), [(Mode.REAL, ["2"]), (Mode.MOCK, [])])
+@pytest.mark.parametrize(("mode", "paid"), [(Mode.REAL, ["2"]), (Mode.LOCAL, [])])
 def test_a_retry_renews_a_complete_but_outdated_result_for_free(site, asked, earlier_release, mode, paid):
     site.world.mode = mode
     with earlier_release(1):
@@ -138,7 +138,7 @@ def test_fallback_pages_that_a_retry_renews_without_verification_have_the_warnin
     daily_budget(site, 2)
     with earlier_release():
         old = run(site, submit(site, 4, split="true"))["job_id"]
-        site.world.mode = Mode.MOCK
+        site.world.mode = Mode.LOCAL
         daily_budget(site, None)
         assert run(site, old)["state"] == "completed"
     settings = site.world.services.settings.model_copy(update={"verify_pages": False})
@@ -163,7 +163,7 @@ def test_fallback_pages_that_a_retry_renews_without_verification_have_the_warnin
 )
 @with_older_changes
 def test_a_result_is_outdated_only_by_a_change_to_its_kind_of_file(site, name, make, last_changed):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     job_id = run(site, submit(site, make(), name))["job_id"]
 
     assert site.http.post(f"/v1/documents/{job_id}/retry").status_code == 409
@@ -205,7 +205,7 @@ def test_every_caller_may_retry_a_current_result_of_an_earlier_version(site, ask
     ("name", "make", "is_outdated"), [("a.pdf", lambda: mixed_pdf("p"), True), ("a.html", lambda: WEB_PAGE, False)]
 )
 def test_a_result_of_version_12_can_be_retried_whether_outdated_or_not(site, name, make, is_outdated):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     old = run(site, submit(site, make(), name))["job_id"]
     Job.update(local_version=12).execute()
 
@@ -242,7 +242,7 @@ def test_a_retry_for_missing_pages_buys_only_those_and_keeps_the_version_of_the_
 @pytest.mark.parametrize("tags", [[], ["local-only"]])
 @with_older_changes
 def test_a_local_mode_result_is_renewed_locally(site, tags):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     old = run(site, submit(site, 2))["job_id"]
     Job.update(local_version=PDF_CHANGED, tags=tags).execute()
     site.world.mode = Mode.REAL

@@ -26,7 +26,7 @@ def warning_counts(site, job_id):
 
 
 def parse_locally(site, layout, **fields):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     return run(site, submit(site, doubted_pdf(layout), **fields))
 
 
@@ -34,7 +34,7 @@ def half_paid(site, layout):
     """A job whose first two pages are the provider's, and whose others are from local mode."""
     daily_budget(site, 2)
     job_id = run(site, submit(site, doubted_pdf(layout), split="true"))["job_id"]
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     daily_budget(site, None)
     return run(site, job_id)
 
@@ -98,7 +98,7 @@ def test_a_page_that_routing_kept_is_free_of_doubt(site):
 
 
 def test_a_pictures_warning_stays_off_the_job_through_a_renewal_and_goes_with_a_redo(site):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     old = run(site, submit(site, mixed_pdf("pF"), routing="auto"))
     assert (old["warnings"], warning_counts(site, old["job_id"])) == ([], [0, 1])
     Job.update(local_version=FIRST_LOCAL_VERSION).execute()

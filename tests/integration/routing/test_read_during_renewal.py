@@ -68,7 +68,7 @@ def files_of(site, job_id):
     return site.folder / "store" / markdown, site.folder / "store" / result_paths(markdown).pages
 
 
-@pytest.mark.parametrize(("layout", "mode"), [("pp", Mode.MOCK), ("pp", Mode.REAL), ("pT", Mode.REAL)])
+@pytest.mark.parametrize(("layout", "mode"), [("pp", Mode.LOCAL), ("pp", Mode.REAL), ("pT", Mode.REAL)])
 def test_a_read_gets_the_old_or_the_new_result_after_each_file(site, outdated, monkeypatch, layout, mode):
     job_id = outdated(layout, mode)
     seen = set()
@@ -87,7 +87,7 @@ def test_a_read_gets_the_old_or_the_new_result_after_each_file(site, outdated, m
 
 
 @pytest.mark.parametrize("fields", [("markdown", "text"), ("text",)], ids=["all changes", "only the text changes"])
-@pytest.mark.parametrize(("layout", "mode"), [("pp", Mode.MOCK), ("pT", Mode.REAL)])
+@pytest.mark.parametrize(("layout", "mode"), [("pp", Mode.LOCAL), ("pT", Mode.REAL)])
 def test_one_etag_never_stands_for_two_bodies(site, outdated, monkeypatch, layout, mode, fields):
     job_id = outdated(layout, mode, fields)
     paths = [f"{READS[0].format(job_id)}?format={name}" for name in ("markdown", "text", "json", "items")]
@@ -126,7 +126,7 @@ def test_a_large_result_may_be_renewed_after_the_request_has_loaded_its_job(site
     assert version_read(site, READS[1].format(job_id)) == "new"
 
 
-@pytest.mark.parametrize("mode", [Mode.MOCK, Mode.REAL])
+@pytest.mark.parametrize("mode", [Mode.LOCAL, Mode.REAL])
 def test_an_older_result_that_was_restored_under_a_renewed_job_is_lost(site, outdated, mode):
     job_id = outdated(mode=mode)
     backup = {path: path.read_bytes() for path in files_of(site, job_id)}

@@ -119,7 +119,7 @@ def test_a_split_job_pays_for_its_hard_pages_over_several_days(site, asked):
 
 
 def test_a_redo_pays_only_for_the_hard_pages_that_fell_back(site, asked):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     job_id = routed(site, "pTp")
     assert (run(site, job_id)["saved_credits"], origins(site, job_id)) == (0, [LOCAL, ("mock", "table"), LOCAL])
     admin = {"Authorization": f"Bearer {site.gateway.token(TokenScope.ADMIN)}"}

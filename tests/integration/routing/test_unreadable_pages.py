@@ -22,7 +22,7 @@ def outcome(site, job_id):
 
 @pytest.mark.parametrize("layout", ["ps", "pW"])
 def test_local_mode_gives_the_same_pages_with_and_without_routing(site, layout):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
 
     assert outcome(site, routed(site, layout)) == outcome(site, submit(site, mixed_pdf(layout)))
 
@@ -50,7 +50,7 @@ def test_a_fallback_keeps_the_prose(site, monkeypatch):
 def test_a_half_paid_job_completes_in_local_mode(site):
     daily_budget(site, 1)
     job_id = run(site, submit(site, mixed_pdf("ps"), split="true"))["job_id"]
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     daily_budget(site, None)
 
     job = run(site, job_id)
@@ -59,7 +59,7 @@ def test_a_half_paid_job_completes_in_local_mode(site):
 
 
 def test_a_job_whose_kept_pages_are_blank_fails_and_so_does_its_retry(site):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     job_id = routed(site, "_W")
 
     assert run(site, job_id)["reason"] == "NO_DATA_FOUND_IN_FILE"
@@ -67,7 +67,7 @@ def test_a_job_whose_kept_pages_are_blank_fails_and_so_does_its_retry(site):
 
 
 def test_a_job_that_waits_for_a_parser_reads_its_stored_pages_once(site, monkeypatch):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     refusals = [ParsersBusy(0)] * 3
     parser_permit = Context.parser_permit
 

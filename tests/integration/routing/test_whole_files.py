@@ -122,7 +122,7 @@ def test_the_retry_of_an_outdated_file_replaces_all_of_it(site, monkeypatch, is_
 
 
 def test_a_redo_replaces_all_of_a_file_that_fell_back(site):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     kept, fallen = routed(site), routed(site, SCRIPTED, "a.html")
     assert (run(site, kept)["saved_credits"], run(site, fallen)["provenance"]) == (0, "mock")
     assert origins(site, fallen) == [("mock", "script")]

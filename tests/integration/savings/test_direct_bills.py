@@ -84,7 +84,7 @@ def test_local_mode_saves_nothing_and_leaves_the_saving_to_the_next_request(both
     easy = mixed_pdf("pp")
     both.site.gateway.client(TokenScope.ADMIN)
     assert both.quote(easy, routing="auto", mode="mock")["saved_credits"] == 0
-    both.site.world.mode = Mode.MOCK
+    both.site.world.mode = Mode.LOCAL
     assert run(both.site, submit(both.site, easy, tier="agentic", routing="auto"))["saved_credits"] == 0
     both.site.world.mode = Mode.REAL
     assert both.send(easy, routing="auto")["saved_credits"] == both.saved() == 20
@@ -170,7 +170,7 @@ def test_one_quote_for_two_equal_files_predicts_one_saving(both):
 def test_a_redo_does_not_repeat_the_saving_that_an_earlier_release_stored(both):
     site = both.site
     site.gateway.client(TokenScope.ADMIN)
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     run(site, submit(site, BOOK, tier="agentic", routing="auto"))
     Job.update(routing_saved=20_000).execute()
     site.world.mode = Mode.REAL

@@ -190,7 +190,7 @@ def test_paid_result_is_kept_beyond_the_quota_and_retention_frees_it(world):
 
 
 def test_usage_follows_the_files_when_results_are_replaced_or_copied(world):
-    world.mode = Mode.MOCK
+    world.mode = Mode.LOCAL
     local = world.run_until(world.submit_sample(tenant="large"))
     assert used_bytes("large") == bytes_on_disk(world)
     world.mode = Mode.REAL

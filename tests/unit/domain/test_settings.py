@@ -18,7 +18,7 @@ KEY = "0123456789abcdef" * 4
 
 def test_default_mode_is_mock() -> None:
     settings = read_settings({}, None)
-    assert settings.effective_mode is Mode.MOCK
+    assert settings.effective_mode is Mode.LOCAL
     check_startup_settings(settings)
 
 
@@ -53,7 +53,7 @@ def test_the_environment_wins_over_the_file(tmp_path: Path) -> None:
     dotenv = tmp_path / ".env"
     dotenv.write_text("PARSEGATE_MODE=real\nPARSEGATE_PARSE_LIMIT=10/2\n")
     settings = read_settings({"PARSEGATE_MODE": "mock"}, dotenv)
-    assert (settings.mode, settings.parse_limit) == (Mode.MOCK, (Rate(10, 2),))
+    assert (settings.mode, settings.parse_limit) == (Mode.LOCAL, (Rate(10, 2),))
 
 
 @pytest.mark.parametrize("mode", ["real", "hybrid"])

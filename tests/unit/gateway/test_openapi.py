@@ -29,7 +29,7 @@ METHODS = {"get", "put", "post", "delete", "patch"}
 @pytest.fixture
 def table(tmp_path: Path) -> dict[str, Resource]:
     dependencies = Dependencies(
-        Settings(), RecordingPublisher(), Store(str(tmp_path)), host_now, Mode.MOCK, ThreadPoolExecutor(1)
+        Settings(), RecordingPublisher(), Store(str(tmp_path)), host_now, Mode.LOCAL, ThreadPoolExecutor(1)
     )  # fmt: skip
     return routes(dependencies)
 

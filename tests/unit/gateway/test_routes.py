@@ -34,7 +34,7 @@ PUBLIC = {
 @pytest.fixture
 def dependencies(tmp_path: Path) -> Dependencies:
     pool = ThreadPoolExecutor(1)
-    return Dependencies(Settings(), RecordingPublisher(), Store(str(tmp_path)), host_now, Mode.MOCK, pool)
+    return Dependencies(Settings(), RecordingPublisher(), Store(str(tmp_path)), host_now, Mode.LOCAL, pool)
 
 
 @pytest.fixture

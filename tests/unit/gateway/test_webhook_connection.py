@@ -47,7 +47,7 @@ class Server:
 
     def __init__(self, folder, pool):
         self.messages, self._confirms, self.state = [], [], ServerState()
-        app = create_app(Dependencies(settings_of(), self, Store(str(folder)), host_now, Mode.MOCK, pool))
+        app = create_app(Dependencies(settings_of(), self, Store(str(folder)), host_now, Mode.LOCAL, pool))
         self._config = uvicorn.Config(app, lifespan="off", log_config=None, access_log=False)
 
     async def send(self, message):

@@ -43,7 +43,7 @@ def released_job(selection=None, **columns):
         ({}, "1-4"),
         ({"truncated": True}, ""),
         ({"state": JobState.CANCELLED}, ""),
-        ({"provenance": Provenance.MOCK}, ""),
+        ({"provenance": Provenance.STAND_IN}, ""),
         ({"local_pages": 1}, ""),
         ({"fallback_pages": "2"}, ""),
         ({"selection": "5-8"}, ""),

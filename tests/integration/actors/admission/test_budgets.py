@@ -167,7 +167,7 @@ def test_job_costing_more_than_a_whole_window_is_rejected_immediately(make: Worl
 
 @pytest.mark.parametrize(
     ("policy", "state", "provenance"),
-    [("reject", "rejected", None), ("mock", "completed", Provenance.MOCK)],
+    [("reject", "rejected", None), ("mock", "completed", Provenance.STAND_IN)],
 )
 def test_other_policies(make: WorldFactory, policy: str, state: str, provenance: str | None) -> None:
     world = make(3, PARSEGATE_ON_BUDGET_EXHAUSTED=policy)
@@ -315,11 +315,11 @@ def test_deferred_real_job_does_not_delay_mock_jobs(make: WorldFactory) -> None:
     """In `mock` mode a submission can still request the real provider and exhaust its budget."""
     world = make(3)
     world.run_until(submit(world, "spent"))
-    world.mode = Mode.MOCK
+    world.mode = Mode.LOCAL
     expensive, free = (
         world.submit_file(write_pdf(world, name), **kwargs) for name, kwargs in (("a", {"mode": "real"}), ("b", {}))
     )
-    assert world.run_until(free).provenance == Provenance.MOCK
+    assert world.run_until(free).provenance == Provenance.STAND_IN
     assert records.get_job(expensive.job_id).state == JobState.DEFERRED
 
 
@@ -470,9 +470,9 @@ def test_nothing_is_sent_without_a_reservation(make: WorldFactory) -> None:
 
 def test_mock_mode_reserves_nothing(make: WorldFactory) -> None:
     world = make(3)
-    world.mode = Mode.MOCK
+    world.mode = Mode.LOCAL
     for name in ("a", "b"):
-        assert world.run_until(submit(world, name)).provenance == Provenance.MOCK
+        assert world.run_until(submit(world, name)).provenance == Provenance.STAND_IN
     assert not LedgerEntry.select().exists()
 
 
@@ -481,8 +481,8 @@ def test_switch_to_mock_releases_the_reservation(make: WorldFactory) -> None:
     job = world.submit_file(write_pdf(world, "a"))
     while world.queue and world.queue[0].actor_name != "upload_file":
         world.handle(world.queue.popleft())
-    world.mode = Mode.MOCK
-    assert world.run_until(records.get_job(job.job_id)).provenance == Provenance.MOCK
+    world.mode = Mode.LOCAL
+    assert world.run_until(records.get_job(job.job_id)).provenance == Provenance.STAND_IN
     assert [row.kind for row in LedgerEntry.select()] == ["reserve", "release"]
 
 
@@ -770,7 +770,7 @@ def test_job_that_can_never_fit_falls_back_to_the_local_parser(make: WorldFactor
         )
         budgets.set_budget(GLOBAL_DAY, Millicredits(3000), initiator="test", now=world.now(), zone=ZONE)
     done = world.run_until(expensive)
-    assert (done.state, done.provenance) == (JobState.COMPLETED, Provenance.MOCK)
+    assert (done.state, done.provenance) == (JobState.COMPLETED, Provenance.STAND_IN)
     assert world.stats()["jobs_created"] == 0
 
 

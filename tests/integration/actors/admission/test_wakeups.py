@@ -89,7 +89,7 @@ def test_switch_to_local_mode_starts_deferred_jobs_despite_a_cached_mode(world: 
     assert late.state == JobState.DEFERRED
     new = world.submit_sample() if first_pass == "new job" else None
 
-    set_mode(Mode.MOCK, Mode.REAL, initiator="me", now=world.now())
+    set_mode(Mode.LOCAL, Mode.REAL, initiator="me", now=world.now())
     queue.wake_next(world.now())
     if first_pass == "scheduler":
         check_waiting(world.services)

@@ -166,7 +166,7 @@ def test_without_waiting_jobs_the_report_lapses_and_the_outage_is_still_one_even
 
 def test_local_mode_needs_no_credits(world):
     submit_all(world, "ada")
-    world.mode = Mode.MOCK
+    world.mode = Mode.LOCAL
     assert not is_reported(world)
 
 

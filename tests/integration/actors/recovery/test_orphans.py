@@ -98,12 +98,12 @@ def test_provider_job_for_a_locally_parsed_document_is_cancelled_and_billed(worl
     job = world.submit_sample()
     world.drain()
     assert records.get_job(job.job_id).state == JobState.RESERVED
-    world.mode = Mode.MOCK
-    assert world.run_until(job).provenance == Provenance.MOCK
+    world.mode = Mode.LOCAL
+    assert world.run_until(job).provenance == Provenance.STAND_IN
     run_scan(world)
     assert [drift.kind for drift in Drift.select()] == ["surplus"]
     assert world.stats()["jobs"]["CANCELLED"] == 1
-    assert records.get_job(job.job_id).provenance == Provenance.MOCK
+    assert records.get_job(job.job_id).provenance == Provenance.STAND_IN
 
 
 def test_job_with_malformed_metadata_is_an_orphan(world: World) -> None:

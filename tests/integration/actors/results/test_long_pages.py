@@ -60,7 +60,7 @@ def test_a_whole_paid_page_has_no_warning(world, kilobytes):
 
 
 def test_a_local_page_of_that_length_has_no_warning(world):
-    job = parse_sheet(world, 64, Mode.MOCK)
+    job = parse_sheet(world, 64, Mode.LOCAL)
     assert (has_last_row(world, job), job.warnings) == (True, [])
 
 

@@ -56,7 +56,7 @@ def test_a_damaged_result_and_its_copy_come_back_as_they_were(world: World, suff
 
 
 def test_intact_mock_unfinished_and_unknown_jobs_are_not_refetched(world: World) -> None:
-    world.mode = Mode.MOCK
+    world.mode = Mode.LOCAL
     mocked = lost(world)
     world.mode = Mode.REAL
     whole, unfinished = world.run_until(world.submit_sample()), world.submit_sample()

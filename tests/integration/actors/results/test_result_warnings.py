@@ -96,7 +96,7 @@ def test_every_interface_reports_what_the_result_lacks(site, hooks, fault, trunc
 
 
 def test_an_unverified_local_page_has_a_warning_but_is_not_incomplete(site):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     overprinted = drawn_pages.paragraph(60, 200, drawn_pages.LEASE) + drawn_pages.text(60, 200, "-" * 30)
     job_id = site.http.post("/v1/documents", files={"file": ("a.pdf", drawn_pages.pdf(overprinted))}).json()["job_id"]
     path = f"/v1/documents/{job_id}"

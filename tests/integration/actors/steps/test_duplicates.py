@@ -142,7 +142,7 @@ def test_duplicates_are_paid_once_when_one_is_adopted_after_a_restore(world: Wor
 
 def mocked(world: World) -> Job:
     """Return a job that was parsed by the local fallback."""
-    world.mode = Mode.MOCK
+    world.mode = Mode.LOCAL
     job = world.run_until(world.submit_sample())
     world.mode = Mode.REAL
     return job

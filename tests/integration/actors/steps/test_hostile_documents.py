@@ -43,7 +43,7 @@ def simulator() -> Iterator[RunningSimulator]:
 def world(tmp_path: Path, simulator: RunningSimulator) -> Iterator[World]:
     with (
         state_of("sqlite", tmp_path),
-        world_of(simulator, tmp_path, mode=Mode.MOCK, PARSEGATE_PRIVATE_HOSTS="127.0.0.1") as built,
+        world_of(simulator, tmp_path, mode=Mode.LOCAL, PARSEGATE_PRIVATE_HOSTS="127.0.0.1") as built,
     ):
         yield built
 

@@ -26,7 +26,7 @@ from tests.support.world import World, world_of
 @pytest.fixture
 def world(tmp_path: Path) -> Iterator[World]:
     simulator = serve(SimulatorSettings(), "127.0.0.1", 0)
-    with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, mode=Mode.MOCK) as built:
+    with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, mode=Mode.LOCAL) as built:
         yield built
     simulator.stop()
 

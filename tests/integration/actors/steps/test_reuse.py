@@ -217,12 +217,12 @@ def test_interrupted_copy_is_finished(world: World, monkeypatch) -> None:
 
 
 def test_mock_results_are_not_reused_for_real_jobs(world: World) -> None:
-    world.mode = Mode.MOCK
-    assert world.run_until(submit(world)).provenance == Provenance.MOCK
+    world.mode = Mode.LOCAL
+    assert world.run_until(submit(world)).provenance == Provenance.STAND_IN
     world.mode = Mode.REAL
     assert world.run_until(submit(world)).provenance == Provenance.REAL
-    world.mode = Mode.MOCK
-    assert world.run_until(submit(world)).provenance == Provenance.MOCK
+    world.mode = Mode.LOCAL
+    assert world.run_until(submit(world)).provenance == Provenance.STAND_IN
 
 
 def test_a_copy_needs_no_budget(simulator: RunningSimulator, tmp_path: Path) -> None:

@@ -131,7 +131,7 @@ def test_polling_builds_no_report(site, monkeypatch):
 @pytest.fixture
 def problems(site):
     """One problem of every kind, in the tenant acme or in the service."""
-    set_mode(Mode.REAL, Mode.MOCK, initiator="test", now=NOON)
+    set_mode(Mode.REAL, Mode.LOCAL, initiator="test", now=NOON)
     set_limit(GLOBAL_DAY, 8000)
     set_limit(BudgetKey(BudgetScope.TENANT, Period.DAY, "acme"), 10)
     drifted(NOON, DriftKind.OVER_PRICE, 9, 10, "acme", user_id="bob")
@@ -180,7 +180,7 @@ def test_counting_stops_at_a_limit(site, monkeypatch):
 def test_a_missing_budget_needs_attention_only_if_the_provider_is_used(site):
     admin = site.log_in()
     assert items(admin) == {}
-    set_mode(Mode.REAL, Mode.MOCK, initiator="test", now=NOON)
+    set_mode(Mode.REAL, Mode.LOCAL, initiator="test", now=NOON)
     assert items(admin)["no-budget"][1] == "/dashboard/budgets/new?scope=global"
 
 

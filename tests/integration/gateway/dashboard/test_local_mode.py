@@ -21,7 +21,7 @@ NO_MONEY = {"PARSEGATE_DAILY_BUDGET_USD": "0", "PARSEGATE_ON_BUDGET_EXHAUSTED": 
 @pytest.mark.parametrize(
     ("server_mode", "fields", "source"),
     [
-        (Mode.MOCK, {}, "Local mode"),
+        (Mode.LOCAL, {}, "Local mode"),
         (Mode.REAL, {"mode": "mock"}, "Local mode"),
         (Mode.REAL, {"tags": ["local-only"]}, "Local mode"),
         (Mode.REAL, {}, "Fallback"),
@@ -36,7 +36,7 @@ def test_only_a_job_that_was_meant_for_the_provider_is_a_fallback(simulator, tmp
     assert is_fallback(job) == view.is_fallback == (source == "Fallback")
 
 
-@pytest.mark.parametrize(("mode", "items"), [(Mode.MOCK, []), (Mode.REAL, ["no-budget"])])
+@pytest.mark.parametrize(("mode", "items"), [(Mode.LOCAL, []), (Mode.REAL, ["no-budget"])])
 def test_a_budget_that_was_never_set_is_not_used_up(site, mode, items):
     configure_budget(read_settings({}), NOON)
     configure_mode(mode, now=NOON)

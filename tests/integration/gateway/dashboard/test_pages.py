@@ -145,7 +145,7 @@ def test_an_admin_switches_the_mode_and_sets_a_limit(gateway: Gateway, visitor: 
         return visitor.http.get(answer.headers["location"]).text
 
     assert notice_of(done(mode="mock")) == NOTICES["mode"]
-    assert effective_mode(Mode.REAL).mode == Mode.MOCK
+    assert effective_mode(Mode.REAL).mode == Mode.LOCAL
     assert ">10 per 2 seconds<" in done(limit="parse", value=" 10/2 ")
     assert "10 per 2 seconds" not in done(limit="parse", value="")
     assert [change.what for change in audit_log.list_changes(3)] == ["limit", "limit", "mode"]

@@ -257,7 +257,7 @@ def test_fast_is_served_as_markdown(reader, has_markdown):
 
 
 def test_a_local_result_has_pages_and_tables_but_no_files(reader):
-    reader.world.mode = Mode.MOCK
+    reader.world.mode = Mode.LOCAL
     reader.pdf = reader.pdf.with_name("sums.csv")
     reader.pdf.write_text("name,sum\na,1\n")
     job_id = reader.parse()

@@ -206,7 +206,7 @@ def test_the_age_of_its_pages_does_not_end_the_sharing(simulator, tmp_path, seco
 
 
 def test_a_local_result_is_shared_until_the_provider_is_paid_to_replace_it(caller):
-    caller.site.world.mode = Mode.MOCK
+    caller.site.world.mode = Mode.LOCAL
     local = caller.parse()
     caller.other().replace_on_reader()
     assert caller.upload() == local

@@ -54,6 +54,6 @@ def test_latest_is_listed_if_no_worker_answers(site, monkeypatch):
 
 
 def test_mock_mode_does_not_ask_the_provider(site):
-    set_mode(Mode.MOCK, Mode.REAL, initiator="test", now=site.world.now())
+    set_mode(Mode.LOCAL, Mode.REAL, initiator="test", now=site.world.now())
     assert site.sdk.parsing.list_versions().fast == ["latest"]
     assert not site.world.queue

@@ -165,8 +165,8 @@ def test_a_fallback_is_marked_in_the_text_and_replaced_by_a_repeat(simulator, tm
 
 
 def test_the_local_parser_is_the_default_in_mode_mock_but_a_fallback_for_a_tier(site):
-    site.world.mode = Mode.MOCK
-    set_mode(Mode.MOCK, configured=Mode.REAL, initiator="test", now=site.world.now())
+    site.world.mode = Mode.LOCAL
+    set_mode(Mode.LOCAL, configured=Mode.REAL, initiator="test", now=site.world.now())
     assert "[Parsegate" not in pages_of(site.ocr(inline(site.pdf(1))))[0]["markdown"]
     assert notice(FALLBACK) in pages_of(site.ocr(inline(site.pdf(1)), model="cost_effective"))[0]["markdown"]
 

@@ -22,7 +22,7 @@ from tests.support.serving_site import site_of
 class LocalResult:
     def __init__(self, site):
         self.site = site
-        site.world.mode = Mode.MOCK
+        site.world.mode = Mode.LOCAL
         self.job = get_job(uuid_of(run(site, submit(site, mixed_pdf("pppppp")))["job_id"]))
         self.markdown = site.folder / "store" / self.job.parsed_path
         self.pages = site.folder / "store" / result_paths(self.job.parsed_path).pages

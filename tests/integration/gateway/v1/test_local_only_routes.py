@@ -92,7 +92,7 @@ def test_a_search_by_hash_shows_no_url_that_was_not_asked_for(site):
 
 
 def test_no_redo_retry_or_waiting_job_is_uploaded_after_tagging(site):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     parsed = str(site.wait(submit(site, BOOK, "other name.pdf")).job_id)
     site.world.mode = Mode.REAL
     cancelled = cancel(site, post(site, tier="agentic"))

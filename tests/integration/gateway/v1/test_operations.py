@@ -152,14 +152,14 @@ def test_mode_is_read_and_switched(gateway: Gateway) -> None:
     body = http.get("/v1/mode").json()
     assert (body["mode"], body["source"], body["out_of_credits_until"]) == ("mock", "default", None)
     assert [endpoint["endpoint"] for endpoint in body["endpoints"]] == ["upload", "create", "read"]
-    set_mode(Mode.HYBRID, Mode.MOCK, initiator="someone else", now=host_now())
+    set_mode(Mode.HYBRID, Mode.LOCAL, initiator="someone else", now=host_now())
     assert http.get("/v1/mode").json()["mode"] == "hybrid"
     answer = http.put("/v1/mode", json={"mode": "mock"})
     assert answer.status_code == 200
     assert answer.json() == http.get("/v1/mode").json()
     assert answer.json()["mode"] == "mock"
     assert "admin-" in answer.json()["source"]
-    assert effective_mode(Mode.MOCK).mode is Mode.MOCK
+    assert effective_mode(Mode.LOCAL).mode is Mode.LOCAL
 
 
 def test_switch_to_mock_mode_wakes_deferred_jobs(gateway: Gateway) -> None:

@@ -204,7 +204,7 @@ def test_fast_is_refused_markdown_only_once_the_provider_has_not_delivered_it(si
 
 
 def test_the_local_engine_serves_markdown_on_fast(site):
-    site.world.mode = Mode.MOCK
+    site.world.mode = Mode.LOCAL
     assert "Page two." in site.sdk.parsing.get(site.parse(request=FAST), expand=["markdown_full"]).markdown_full
 
 

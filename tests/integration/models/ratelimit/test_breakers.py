@@ -138,11 +138,11 @@ def test_hybrid_mode_falls_back_to_the_local_parser(worker: Worker, stays_open: 
     worker.services.endpoints.invalidate()
     requests = worker.world.stats()["requests"]
     late = worker.run_until(submit(worker.world, "late"))
-    assert (late.state, late.provenance, late.cost) == (JobState.COMPLETED, Provenance.MOCK, 0)
+    assert (late.state, late.provenance, late.cost) == (JobState.COMPLETED, Provenance.STAND_IN, 0)
     assert worker.world.stats()["requests"] == requests
     for job in made:
         ended = worker.run_until(job)
-        assert (ended.state, ended.provenance) == (JobState.COMPLETED, Provenance.MOCK)
+        assert (ended.state, ended.provenance) == (JobState.COMPLETED, Provenance.STAND_IN)
     assert get_balance(GLOBAL_DAY, worker.world.now(), worker.services.settings.budget_timezone).reserved == 0
     assert not Permit.select().where(Permit.used_at.is_null()).exists()
     worker.world.ahead += stays_open
@@ -295,7 +295,7 @@ def test_clearing_exhausted_credits_resumes_jobs_immediately(worker: Worker) -> 
 
 @pytest.mark.parametrize(
     ("policy", "state", "provenance"),
-    [("reject", JobState.REJECTED, None), ("mock", JobState.COMPLETED, Provenance.MOCK)],
+    [("reject", JobState.REJECTED, None), ("mock", JobState.COMPLETED, Provenance.STAND_IN)],
 )
 def test_exhausted_credits_follow_the_budget_policy(
     simulator: RunningSimulator, tmp_path: Path, policy: str, state: JobState, provenance: str | None
@@ -314,8 +314,8 @@ def test_exhausted_credits_follow_the_budget_policy(
 
 def test_submission_can_override_the_mode(worker: Worker) -> None:
     here = worker.run_until(submit(worker.world, "here", mode="mock"))
-    assert (here.provenance, here.cost, worker.world.stats()["requests"]) == (Provenance.MOCK, 0, 0)
-    worker.world.mode = Mode.MOCK
+    assert (here.provenance, here.cost, worker.world.stats()["requests"]) == (Provenance.STAND_IN, 0, 0)
+    worker.world.mode = Mode.LOCAL
     there = worker.run_until(submit(worker.world, "there", mode="real"))
     assert (there.provenance, there.cost) == (Provenance.REAL, 3000)
 
@@ -333,7 +333,7 @@ def test_the_clock_wakes_who_waits_when_it_opens(worker: Worker) -> None:
     worker.drain()
     # A job that found the local parser busy is retried.
     assert {job.state for job in Job.select()} <= {JobState.COMPLETED, JobState.INGESTING}
-    assert {worker.run_until(job).provenance for job in Job.select()} == {Provenance.MOCK}
+    assert {worker.run_until(job).provenance for job in Job.select()} == {Provenance.STAND_IN}
 
 
 @pytest.mark.tier("full")  # runs in real time
@@ -370,7 +370,7 @@ def test_waiting_real_mode_jobs_do_not_block_fallback_jobs(worker: Worker, monke
     worker.services.endpoints.invalidate()
     worker.drain()
     ordinary = worker.run_until(submit(worker.world, "ordinary"), rounds=5)
-    assert ordinary.provenance == Provenance.MOCK
+    assert ordinary.provenance == Provenance.STAND_IN
     worker.world.faults(**{DOWN: 0.0})
     assert {worker.run_until(job).provenance for job in real} == {Provenance.REAL}
 
@@ -384,9 +384,9 @@ def test_job_that_fell_back_meanwhile_is_not_sent(worker: Worker) -> None:
     stale = get_snapshot(job.job_id)
     now = worker.world.now()
     arrange.step(job.job_id, JobState.RESERVED, JobState.INGESTING, initiator="test", why="here", now=now, due_at=now)
-    Attempt.update(provenance=Provenance.MOCK, estimate=0).execute()
+    Attempt.update(provenance=Provenance.STAND_IN, estimate=0).execute()
     ledger.release(attempt.attempt_id, now=now, why="here")
     assert not send._claim(worker.services, stale, attempt, "key", ())
     worker.world.queue.clear()
     assert attempts.get_attempt(attempt.attempt_id).state == AttemptState.OPEN
-    assert worker.run_until(job).provenance == Provenance.MOCK
+    assert worker.run_until(job).provenance == Provenance.STAND_IN

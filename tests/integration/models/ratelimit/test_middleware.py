@@ -174,7 +174,7 @@ def test_no_request_is_sent_without_a_permit(world: World) -> None:
 
 
 def test_messages_that_make_no_call_take_no_permit(world: World) -> None:
-    mocked, _ = reserved(world, provenance=Provenance.MOCK)
+    mocked, _ = reserved(world, provenance=Provenance.STAND_IN)
     unsent, _ = reserved(world, file_id=None)
     uploaded, _ = reserved(world)
     with working(world) as worker:
@@ -183,7 +183,7 @@ def test_messages_that_make_no_call_take_no_permit(world: World) -> None:
         worker.handle("upload_file", uploaded.job_id)
         worker.handle("ingest_result", uploaded.job_id)
         worker.handle("search_in_doubt", uploaded.job_id)
-        world.mode = Mode.MOCK
+        world.mode = Mode.LOCAL
         worker.handle("start_parse", uploaded.job_id)
         worker.handle("start_parse", uuid4())
         worker.handle("check_budget", uploaded.job_id)

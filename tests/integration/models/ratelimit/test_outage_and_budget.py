@@ -71,7 +71,7 @@ def spend(worker, pages):
 def begin_outage(worker):
     worker.world.faults(upload_500=1.0)
     others = [submit(worker, f"other {number}", tenant="globex") for number in range(3)]
-    assert {worker.run_until(job).provenance for job in others} == {Provenance.MOCK}
+    assert {worker.run_until(job).provenance for job in others} == {Provenance.STAND_IN}
 
 
 def let_time_pass(worker):
@@ -127,7 +127,7 @@ def test_deferred_jobs_fall_back_once_the_budget_covers_them(worker):
 
     set_limit(worker, 4)
 
-    assert {worker.run_until(job).provenance for job in backlog} == {Provenance.MOCK}
+    assert {worker.run_until(job).provenance for job in backlog} == {Provenance.STAND_IN}
     assert worker.world.stats()["credits_billed"] == 3
 
 
@@ -138,7 +138,7 @@ def test_a_new_job_that_fits_falls_back_beside_one_that_waits(worker, monkeypatc
     begin_outage(worker)
     monkeypatch.setattr(admit, "MAX_UNSENT", 0)
 
-    assert worker.run_until(submit(worker, "small"), rounds=5).provenance == Provenance.MOCK
+    assert worker.run_until(submit(worker, "small"), rounds=5).provenance == Provenance.STAND_IN
     assert records.get_job(large.job_id).state == JobState.DEFERRED
 
 
@@ -147,14 +147,14 @@ def test_a_job_that_would_not_wait_for_budget_falls_back(worker, pages):
     spend(worker, 1)
     begin_outage(worker)
 
-    assert worker.run_until(submit(worker, "new", pages=pages)).provenance == Provenance.MOCK
+    assert worker.run_until(submit(worker, "new", pages=pages)).provenance == Provenance.STAND_IN
 
 
 def test_local_mode_takes_the_jobs_that_wait_for_budget(worker):
     spend(worker, 1)
     backlog = [submit(worker, f"backlog {number}") for number in range(2)]
 
-    worker.world.mode = Mode.MOCK
+    worker.world.mode = Mode.LOCAL
     queue.wake_next(worker.world.now())
 
-    assert {worker.run_until(job).provenance for job in backlog} == {Provenance.MOCK}
+    assert {worker.run_until(job).provenance for job in backlog} == {Provenance.STAND_IN}

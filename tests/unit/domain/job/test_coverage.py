@@ -76,8 +76,8 @@ def test_pages_remain_only_once_a_job_has_or_inherits_a_result():
     [
         ({}, "2,9-10"),
         ({"pages_guessed": True}, "2,9-10"),
-        ({"provenance": Provenance.MOCK}, "2,9-10"),
-        ({"pages_guessed": True, "provenance": Provenance.MOCK}, ""),
+        ({"provenance": Provenance.STAND_IN}, "2,9-10"),
+        ({"pages_guessed": True, "provenance": Provenance.STAND_IN}, ""),
         ({"page_count": {"sheets": 1}}, ""),
     ],
 )
@@ -160,6 +160,6 @@ def test_a_result_that_cannot_be_divided_is_offered_only_if_it_is_whole(is_trunc
 
 
 def test_a_result_is_mixed_if_one_page_has_another_provenance():
-    local = ParsedPage(2, provenance=Provenance.LOCAL)
+    local = ParsedPage(2, provenance=Provenance.ROUTED)
     results = [[], [ParsedPage(1)], [ParsedPage(1), local]]
     assert [provenance_of(result, Provenance.REAL) for result in results] == ["real", "real", "mixed"]

@@ -15,7 +15,7 @@ TAG = "local-only"
 @pytest.mark.parametrize("tag", [TAG, "LOCAL-ONLY", "local_only", "local only", "localOnly"])
 def test_every_spelling_counts_among_other_tags_and_outranks_the_mode(tag):
     tags = ["first", tag, "last"]
-    assert own_mode(SimpleNamespace(tags=tags, mode=Mode.REAL)) is Mode.MOCK
+    assert own_mode(SimpleNamespace(tags=tags, mode=Mode.REAL)) is Mode.LOCAL
     assert with_local_only_tag(tags) == tags
 
 
@@ -53,5 +53,5 @@ def test_a_list_without_the_tag_stays_as_it_is(text):
     ],
 )
 def test_local_pages_are_a_fallback_only_if_they_were_meant_for_the_provider(columns, expected):
-    job = {"provenance": Provenance.MOCK, "fallback_pages": None, "tags": [], "mode": None, "in_local_mode": False}
+    job = {"provenance": Provenance.STAND_IN, "fallback_pages": None, "tags": [], "mode": None, "in_local_mode": False}
     assert is_fallback(SimpleNamespace(**job | columns)) is expected

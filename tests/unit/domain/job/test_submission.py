@@ -79,7 +79,7 @@ def test_equal_submissions_have_the_same_fingerprint() -> None:
     assert submission(document_id=USER).fingerprint() == FINGERPRINT, "the id is what it is looked up by"
     others = [
         submission(tier="fast"),
-        submission(mode=Mode.MOCK),
+        submission(mode=Mode.LOCAL),
         submission(tags=["a"]),
         submission(user_id=USER),
         submission(options={"a": 1}),

@@ -140,7 +140,7 @@ TABLE = [
         dict.fromkeys(("queued", "deferred"), "reserved :open $reserve"),
     ),
     (
-        e.Admitted(provenance=Provenance.MOCK, reservation=e.Reservation(3)),
+        e.Admitted(provenance=Provenance.STAND_IN, reservation=e.Reservation(3)),
         dict.fromkeys(("queued", "deferred"), "reserved :open"),
     ),
     (
@@ -197,7 +197,7 @@ TABLE = [
         {"submitting": "in_doubt :in_doubt", "cancelled_submitting": ":in_doubt"},
     ),
     (
-        e.IngestStarted(attempt_id=A, provenance=Provenance.MOCK, initiator="who", why="why", due_at=LATER),
+        e.IngestStarted(attempt_id=A, provenance=Provenance.STAND_IN, initiator="who", why="why", due_at=LATER),
         {"reserved": "ingesting $release"},
     ),
     (
@@ -452,7 +452,7 @@ def test_an_adopted_attempt_records_where_and_when_it_was_sent():
 
 
 def test_a_change_of_plan_does_not_close_an_attempt_whose_pages_are_being_stored():
-    storing = snapshot("ingesting", "open", provenance=Provenance.MOCK)
+    storing = snapshot("ingesting", "open", provenance=Provenance.STAND_IN)
     assert decide(storing, e.PlanChanged(attempt_id=A, why="why"), NOW) is None
 
 

@@ -25,7 +25,7 @@ def test_a_page_is_measured_in_bytes(form, letter, count, expected):
 
 @pytest.mark.parametrize(
     ("provenance", "is_paid"),
-    [(Provenance.REAL, True), (Provenance.CACHED, True), (Provenance.LOCAL, False), (Provenance.MOCK, False)],
+    [(Provenance.REAL, True), (Provenance.CACHED, True), (Provenance.ROUTED, False), (Provenance.STAND_IN, False)],
 )
 def test_only_paid_pages_get_the_warning_and_only_once(provenance, is_paid):
     pages = tuple(ParsedPage(number, text="a" * 65_536, provenance=provenance) for number in (1, 2))

@@ -18,10 +18,10 @@ def test_a_page_is_written_only_a_few_times_however_many_parts_follow():
 
 def test_a_page_has_the_provenance_of_the_last_part_that_has_it():
     layers = [
-        {Provenance.MOCK: PageSet.parse("2"), Provenance.LOCAL: PageSet.parse("1,3")},
+        {Provenance.STAND_IN: PageSet.parse("2"), Provenance.ROUTED: PageSet.parse("1,3")},
         {Provenance.REAL: PageSet.parse("2-4")},
     ]
-    assert overlay(layers) == {Provenance.LOCAL: PageSet.parse("1"), Provenance.REAL: PageSet.parse("2-4")}
+    assert overlay(layers) == {Provenance.ROUTED: PageSet.parse("1"), Provenance.REAL: PageSet.parse("2-4")}
 
 
 def test_only_a_needed_page_is_replaced_and_never_by_a_failure():

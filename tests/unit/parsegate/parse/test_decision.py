@@ -14,7 +14,7 @@ from parsegate.cli.parse.facts import Facts, Run
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
 
-LIVE = Run(Origin.PROVIDER, local_version=LOCAL_VERSION, is_local_only=False, server_mode=Mode.MOCK)
+LIVE = Run(Origin.PROVIDER, local_version=LOCAL_VERSION, is_local_only=False, server_mode=Mode.LOCAL)
 SIMULATED = replace(LIVE, origin=Origin.SIMULATOR, local_version=FIRST_LOCAL_VERSION)
 LOCAL = replace(LIVE, origin=Origin.LOCAL_PARSER, verifies_pages=True)
 RETRY_ALL = replace(LIVE, retry_all=True)
@@ -28,10 +28,10 @@ CANCELLED = replace(RUNNING, state=JobState.CANCELLED)
 BROKEN = replace(RUNNING, state=JobState.FAILED, reason="PDF_IS_BROKEN")
 TRUNCATED = replace(PAID, truncated=True, remaining_pages="5-8", warnings=("Truncated.",))
 WITH_FAILED_PAGE = replace(PAID, has_failed_pages=True, warnings=("Page 2 failed.",))
-FALLBACK = replace(PAID, provenance=Provenance.MOCK)
+FALLBACK = replace(PAID, provenance=Provenance.STAND_IN)
 UNVERIFIED = replace(FALLBACK, warnings=(UNVERIFIED_WARNING,))
-KEYLESS_WITH_FAILED_PAGE = replace(WITH_FAILED_PAGE, provenance=Provenance.MOCK)
-LOCAL_WITH_FAILED_PAGE = replace(KEYLESS_WITH_FAILED_PAGE, mode=Mode.MOCK)
+KEYLESS_WITH_FAILED_PAGE = replace(WITH_FAILED_PAGE, provenance=Provenance.STAND_IN)
+LOCAL_WITH_FAILED_PAGE = replace(KEYLESS_WITH_FAILED_PAGE, mode=Mode.LOCAL)
 OLD_FALLBACK = replace(FALLBACK, is_outdated=True)
 OLD_ROUTED = replace(PAID, provenance=Provenance.MIXED, local_pages=2, is_outdated=True)
 OLD_TRUNCATED = replace(TRUNCATED, local_pages=2, is_outdated=True)
@@ -52,7 +52,7 @@ def recorded(job, **changes):
         state=job.state,
         warnings=list(job.warnings),
         local_version=FIRST_LOCAL_VERSION if job.is_outdated else LOCAL_VERSION,
-        origin=Origin.LOCAL_PARSER if job.provenance == Provenance.MOCK else Origin.PROVIDER,
+        origin=Origin.LOCAL_PARSER if job.provenance == Provenance.STAND_IN else Origin.PROVIDER,
     )
     return replace(entry, **changes)
 
@@ -147,7 +147,7 @@ CASES = {
     "fallback that was retried locally": (
         recorded(FALLBACK),
         LIVE,
-        written(replace(FALLBACK, job_id="second", mode=Mode.MOCK), FALLBACK),
+        written(replace(FALLBACK, job_id="second", mode=Mode.LOCAL), FALLBACK),
         submit(Reason.BETTER_PARSER),
     ),
     "paid result, now local": (recorded(PAID), LOCAL, written(PAID), keep()),
