@@ -7,11 +7,11 @@ import pytest
 from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.states import JobState, Provenance
 from domain.settings import Mode
-from parsegate.cli.parse.actions import Action, Reason
-from parsegate.cli.parse.decision import decide, decide_for_earlier_job
-from parsegate.cli.parse.facts import Facts, Run
-from parsegate.cli.parse.manifest import Entry, Origin
-from parsegate.cli.parse.records import Job
+from parsegate.cli.parse.decisions.actions import Action, Reason
+from parsegate.cli.parse.decisions.decision import decide, decide_for_earlier_job
+from parsegate.cli.parse.decisions.facts import Facts, Run
+from parsegate.cli.parse.record.manifest import Entry, Origin
+from parsegate.cli.parse.server.records import Job
 
 CASES = 4000
 STATES = [*JobState, *[JobState.COMPLETED] * 12, *[JobState.CANCELLED, JobState.FAILED] * 3]

@@ -219,7 +219,7 @@ def cancel_jobs(job_ids: Sequence[str], unsent: bool, folder: Path | None, as_js
 
     Example: parsegate jobs cancel 0b9f6c1e
     """
-    from parsegate.cli.parse.cancelling import cancel_if_unsent, describe_withdrawal, jobs_of_folder
+    from parsegate.cli.parse.jobs.cancelling import cancel_if_unsent, describe_withdrawal, jobs_of_folder
     from parsegate.cli.tables import printable
 
     if bool(job_ids) == (folder is not None):

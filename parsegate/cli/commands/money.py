@@ -56,8 +56,8 @@ def quote(
 
     Example: parsegate quote contracts
     """
-    from parsegate.cli.parse.exclude_patterns import ExcludePatterns, describe_excluded
-    from parsegate.cli.parse.inputs import is_pattern
+    from parsegate.cli.parse.inputs.exclude_patterns import ExcludePatterns, describe_excluded
+    from parsegate.cli.parse.inputs.finder import is_pattern
 
     names = [path for path in paths if not os.path.isdir(path) and not is_pattern(path)]
     for name in names:
@@ -86,7 +86,7 @@ def quote(
 
 def warn_of_keys(paths: Sequence[str]) -> None:
     """Warn of each of these files that is a private key."""
-    from parsegate.cli.parse.private_keys import is_private_key, key_warning
+    from parsegate.cli.parse.inputs.private_keys import is_private_key, key_warning
 
     for path in filter(is_private_key, paths):
         click.echo(key_warning(path), err=True)

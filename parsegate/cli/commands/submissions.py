@@ -27,7 +27,7 @@ from parsegate.cli.local_mode import (
     read_status,
     record_choices,
 )
-from parsegate.cli.parse.joined_server import PlanPrice, keep_to_own_budget
+from parsegate.cli.parse.server.joined_server import PlanPrice, keep_to_own_budget
 from parsegate_client import Client
 
 
@@ -88,12 +88,12 @@ def _price(
     client: Client, files: Iterable[tuple[Path, str]], fields: Mapping[str, Any], with_routing: bool
 ) -> PlanPrice:
     """Price the files, each given with its hash, as ``parse`` would."""
-    from parsegate.cli.parse.actions import Action, Decision, Reason
-    from parsegate.cli.parse.fingerprints import Fingerprints
-    from parsegate.cli.parse.inputs import Input
-    from parsegate.cli.parse.manifest import Entry
-    from parsegate.cli.parse.plan import Task
-    from parsegate.cli.parse.quote import check_fields, is_routed, price_plan
+    from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
+    from parsegate.cli.parse.inputs.finder import Input
+    from parsegate.cli.parse.plan.fingerprints import Fingerprints
+    from parsegate.cli.parse.plan.planner import Task
+    from parsegate.cli.parse.pricing.quote import check_fields, is_routed, price_plan
+    from parsegate.cli.parse.record.manifest import Entry
 
     sample = check_fields(client, fields)
     decisions = {}
@@ -108,7 +108,7 @@ def _price(
 
 
 def _note_non_documents(files: Sequence[Path]) -> None:
-    from parsegate.cli.parse.inputs import Input
+    from parsegate.cli.parse.inputs.finder import Input
     from parsegate.cli.tables import printable
 
     for name in map(str, files):

@@ -26,17 +26,23 @@ from parsegate.cli.compare.provider import PageJobs
 from parsegate.cli.compare.survey import Survey
 from parsegate.cli.connection import has_server
 from parsegate.cli.output import print_location_warnings
-from parsegate.cli.parse.earlier_jobs import EarlierJobs
-from parsegate.cli.parse.inputs import OTHER_TYPE, PRIVATE_KEY, Finder, Input
-from parsegate.cli.parse.local_only import describe_deletion, find_known_inputs
-from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
-from parsegate.cli.parse.outputs import FileFailed
-from parsegate.cli.parse.plan import Plan, read_input
+from parsegate.cli.parse.inputs.finder import OTHER_TYPE, PRIVATE_KEY, Finder, Input
+from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
+from parsegate.cli.parse.kept_local.local_only import describe_deletion, find_known_inputs
+from parsegate.cli.parse.plan.planner import Plan, read_input
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
-from parsegate.cli.parse.quote import assumed_bill_lines, budget_lines, check_fields, price_counts, server_prices
-from parsegate.cli.parse.records import JobPrice
-from parsegate.cli.parse.report import Report, count
-from parsegate.cli.parse.server import Server
+from parsegate.cli.parse.pricing.quote import (
+    assumed_bill_lines,
+    budget_lines,
+    check_fields,
+    price_counts,
+    server_prices,
+)
+from parsegate.cli.parse.record.manifest import Manifest, Origin, open_manifest
+from parsegate.cli.parse.report.progress import Report, count
+from parsegate.cli.parse.results.writer import FileFailed
+from parsegate.cli.parse.server.interface import Server
+from parsegate.cli.parse.server.records import JobPrice
 from parsegate.cli.savings.files import CountedFile, count_files
 from parsegate.cli.savings.pages import Verdicts
 from parsegate.cli.savings.prices import Saving, price_saving

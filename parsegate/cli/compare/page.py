@@ -20,7 +20,7 @@ from parsegate.cli.compare.differences import Kind, Passage, align
 from parsegate.cli.compare.provider import ProviderPage
 from parsegate.cli.compare.survey import SampledPage
 from parsegate.cli.compare.words import Word, read_words
-from parsegate.cli.parse.report import count
+from parsegate.cli.parse.report.progress import count
 from parsegate_local.pool import ParserInternalError, ParserPool
 from parsegate_local.writing.plain_text import text_as_markdown
 

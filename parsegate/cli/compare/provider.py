@@ -20,19 +20,19 @@ from domain.job.waiting import WaitCause
 from domain.result.margins import with_margins
 from parsegate.cli.compare.survey import SampledPage
 from parsegate.cli.formatting import sentence
-from parsegate.cli.parse.actions import Action, Decision, Reason
-from parsegate.cli.parse.fingerprints import Fingerprints
-from parsegate.cli.parse.inputs import Input
-from parsegate.cli.parse.jobs import Jobs
-from parsegate.cli.parse.joined_server import PlanPrice
-from parsegate.cli.parse.manifest import Entry, Manifest, Origin
-from parsegate.cli.parse.outputs import Writer
-from parsegate.cli.parse.plan import Plan, Task
+from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
+from parsegate.cli.parse.inputs.finder import Input
+from parsegate.cli.parse.jobs.job_requests import Jobs
+from parsegate.cli.parse.plan.fingerprints import Fingerprints
+from parsegate.cli.parse.plan.planner import Plan, Task
 from parsegate.cli.parse.planned_run import PlannedRun
-from parsegate.cli.parse.quote import check_fields, price_plan
-from parsegate.cli.parse.records import Job
-from parsegate.cli.parse.report import Report
-from parsegate.cli.parse.server import Server
+from parsegate.cli.parse.pricing.quote import check_fields, price_plan
+from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
+from parsegate.cli.parse.report.progress import Report
+from parsegate.cli.parse.results.writer import Writer
+from parsegate.cli.parse.server.interface import Server
+from parsegate.cli.parse.server.joined_server import PlanPrice
+from parsegate.cli.parse.server.records import Job
 from parsegate_client import APIError
 from parsegate_local.file_types.text_kind import is_plain_text
 from parsegate_local.writing.plain_text import text_as_markdown

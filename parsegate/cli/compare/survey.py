@@ -11,8 +11,8 @@ from typing import Final
 
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageReason
-from parsegate.cli.parse.inputs import Input
-from parsegate.cli.parse.plan import file_signature
+from parsegate.cli.parse.inputs.finder import Input
+from parsegate.cli.parse.plan.planner import file_signature
 from parsegate.cli.savings.files import CountedFile, describe_read_error
 from parsegate.cli.savings.pages import Verdicts, classify, verdicts_of
 from parsegate.cli.savings.readers import Readers

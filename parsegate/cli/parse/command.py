@@ -18,26 +18,26 @@ from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.local_mode import upload_local_option
 from parsegate.cli.output import print_location_warnings
-from parsegate.cli.parse.actions import Action
-from parsegate.cli.parse.earlier_jobs import EarlierJobs
-from parsegate.cli.parse.inputs import Finder, Input, is_pattern
-from parsegate.cli.parse.jobs import Jobs
-from parsegate.cli.parse.json_lines import JsonLines
-from parsegate.cli.parse.local_choices import LocalChoices
-from parsegate.cli.parse.local_only import LocalOnly
-from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
-from parsegate.cli.parse.names import FORMATS
-from parsegate.cli.parse.outputs import Writer
-from parsegate.cli.parse.paid_results import discard_replaced, set_aside
-from parsegate.cli.parse.plan import LocalInputs, Plan, Planner, Version, read_inputs
+from parsegate.cli.parse.decisions.actions import Action
+from parsegate.cli.parse.decisions.outdated_results import RENEWAL_WARNINGS
+from parsegate.cli.parse.inputs.finder import Finder, Input, is_pattern
+from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
+from parsegate.cli.parse.jobs.job_requests import Jobs
+from parsegate.cli.parse.kept_local.local_choices import LocalChoices
+from parsegate.cli.parse.kept_local.local_only import LocalOnly
+from parsegate.cli.parse.plan.planner import LocalInputs, Plan, Planner, Version, read_inputs
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
-from parsegate.cli.parse.printing import check_single, output_folder, print_result
-from parsegate.cli.parse.pruning import Leftover, Pruner, check_can_prune, check_inputs_were_read
-from parsegate.cli.parse.quote import check_fields, is_routed, price_plan, quote_lines
-from parsegate.cli.parse.renewal import RENEWAL_WARNINGS
-from parsegate.cli.parse.report import TRUNCATED_SOURCE_WARNING, Report
-from parsegate.cli.parse.server import Server
-from parsegate.cli.parse.stale import NamedFolders
+from parsegate.cli.parse.pricing.quote import check_fields, is_routed, price_plan, quote_lines
+from parsegate.cli.parse.record.manifest import Manifest, Origin, open_manifest
+from parsegate.cli.parse.report.json_lines import JsonLines
+from parsegate.cli.parse.report.printed_result import check_single, output_folder, print_result
+from parsegate.cli.parse.report.progress import TRUNCATED_SOURCE_WARNING, Report
+from parsegate.cli.parse.results.file_names import FORMATS
+from parsegate.cli.parse.results.paid_results import discard_replaced, set_aside
+from parsegate.cli.parse.results.pruning import Leftover, Pruner, check_can_prune, check_inputs_were_read
+from parsegate.cli.parse.results.stale import NamedFolders
+from parsegate.cli.parse.results.writer import Writer
+from parsegate.cli.parse.server.interface import Server
 from parsegate.cli.quote_notes import read_rate
 from parsegate.cli.submission_options import check_document_id, exclude_option, submission_options
 

@@ -12,20 +12,20 @@ from domain.money.amounts import from_credits
 from domain.settings import Mode, Settings
 from parsegate.cli.connection import connect
 from parsegate.cli.discrepancies import advise_on_discrepancies, count_discrepancies, find_discrepancies
-from parsegate.cli.parse.actions import Action
-from parsegate.cli.parse.cancelling import unfinished_jobs
-from parsegate.cli.parse.earlier_jobs import EarlierJobs
-from parsegate.cli.parse.expired_documents import PRICE_MAY_RISE, find_needed_documents, has_expired
-from parsegate.cli.parse.full_disk import check_disks, naming_full_disks
-from parsegate.cli.parse.interruption import Interruption, uninterrupted
-from parsegate.cli.parse.joined_server import PlanPrice, keep_to_own_budget
-from parsegate.cli.parse.manifest import Manifest, Origin
-from parsegate.cli.parse.plan import Plan
-from parsegate.cli.parse.records import Job
-from parsegate.cli.parse.renewal import note_version
-from parsegate.cli.parse.report import Cost, Report, count
-from parsegate.cli.parse.runner import Runner, Steps
-from parsegate.cli.parse.server import Server, open_scratch_server, open_server
+from parsegate.cli.parse.decisions.actions import Action
+from parsegate.cli.parse.decisions.outdated_results import note_version
+from parsegate.cli.parse.jobs.cancelling import unfinished_jobs
+from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
+from parsegate.cli.parse.jobs.interruption import Interruption, uninterrupted
+from parsegate.cli.parse.jobs.runner import Runner, Steps
+from parsegate.cli.parse.plan.planner import Plan
+from parsegate.cli.parse.record.manifest import Manifest, Origin
+from parsegate.cli.parse.report.progress import Cost, Report, count
+from parsegate.cli.parse.server.expired_documents import PRICE_MAY_RISE, find_needed_documents, has_expired
+from parsegate.cli.parse.server.full_disk import check_disks, naming_full_disks
+from parsegate.cli.parse.server.interface import Server, open_scratch_server, open_server
+from parsegate.cli.parse.server.joined_server import PlanPrice, keep_to_own_budget
+from parsegate.cli.parse.server.records import Job
 from parsegate_client import ParsegateError
 
 CANCEL_LATER: Final = "The server sends them, unless you run 'parsegate jobs cancel --folder DIR' or '--unsent JOB_ID'."

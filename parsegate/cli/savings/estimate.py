@@ -15,7 +15,7 @@ from domain.job.routing import Unrouted
 from domain.money.prices import CreditRate
 from domain.money.pricing import Terms, check_options, pricing_terms
 from domain.settings import Settings
-from parsegate.cli.parse.inputs import Finder, Input
+from parsegate.cli.parse.inputs.finder import Finder, Input
 from parsegate.cli.savings.files import Inventory, count_files
 from parsegate.cli.savings.margins import Observation, total_margin
 from parsegate.cli.savings.pages import LOCAL, LOCAL_CELLS, Division, divide_pages

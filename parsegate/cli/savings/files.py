@@ -22,7 +22,7 @@ from domain.job.long_sheets import as_long_sheet, has_sheets, keeps_long_sheets
 from domain.job.page_sets import PageSet
 from domain.job.routing import Unrouted, why_unrouted
 from llamaparse.file_names import upload_name
-from parsegate.cli.parse.inputs import Input
+from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.savings.readers import Readers
 from parsegate_local.file_types.non_documents import detect_non_document
 from parsegate_local.file_types.size_limit import LARGE_MAILBOX_ADVICE, size_refusal

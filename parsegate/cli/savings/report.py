@@ -21,7 +21,7 @@ from domain.job.page_classes import PageReason
 from domain.job.routing import Unrouted
 from domain.money.amounts import CENT, format_usd_estimate, to_credits
 from parsegate.cli.formatting import pluralize
-from parsegate.cli.parse.inputs import OTHER_TYPE, PRIVATE_KEY
+from parsegate.cli.parse.inputs.finder import OTHER_TYPE, PRIVATE_KEY
 from parsegate.cli.savings.estimate import Estimate
 from parsegate.cli.savings.files import Inventory
 from parsegate.cli.savings.pages import LOCAL, UNCHECKED, Division

@@ -26,13 +26,13 @@ TOKEN = Path("parsegate-data/admin-token")
 NO_OCR = {"PATH": str(Path(sys.executable).parent)}
 USD_PER_CREDIT = 0.00125
 WITHOUT_WORKERS = """
-from parsegate.cli.parse.own_server import OwnServer
+from parsegate.cli.parse.server.own_server import OwnServer
 OwnServer.start_work = lambda *_: None
 """
 WITH_BACKLOG = """
 import threading
 from actors.scheduler import retention
-from parsegate.cli.parse.own_server import OwnServer
+from parsegate.cli.parse.server.own_server import OwnServer
 
 retention.BATCH = 1
 apply_retention, start_work = retention.apply_retention, OwnServer.start_work

@@ -9,7 +9,7 @@ import pytest
 
 from domain.errors import NotFound
 from models.storage.store import CHUNK_BYTES, Store, staged_path
-from parsegate.cli.parse.paid_results import _duplicate
+from parsegate.cli.parse.results.paid_results import _duplicate
 from parsegate_local.pdf.named_file import discard_copies, name_pdf
 from tests.integration.importing.installations import submit_letter
 

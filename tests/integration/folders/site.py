@@ -34,8 +34,9 @@ from models.db.database import database
 from models.db.startup import configure_budget
 from models.tables import Attempt, Job
 from parsegate.cli import cli
-from parsegate.cli.parse import own_server, runner, server
-from parsegate.cli.parse.manifest import Manifest
+from parsegate.cli.parse.jobs import runner
+from parsegate.cli.parse.record.manifest import Manifest
+from parsegate.cli.parse.server import interface, own_server
 from parsegate.cli.savings import readers
 from parsegate.runtime import stack as runtime
 from parsegate_client import Client
@@ -232,7 +233,7 @@ class Site:
         with pytest.MonkeyPatch.context() as patch:
             self._watch(patch, outcome, kill_at)
             patch.setattr(runtime, "running_up", self._running_up)
-            patch.setattr(server, "configure_logs", lambda _: None)
+            patch.setattr(interface, "configure_logs", lambda _: None)
             done = CliRunner().invoke(cli, arguments, env=self.connect(routing))
             for thread in threading.enumerate():
                 if thread.name == "parse":

@@ -14,7 +14,7 @@ from domain.job.states import FINAL
 from llamaparse.simulator.provider.job import Job as ProviderJob
 from models.db.database import server_now
 from models.tables import Attempt
-from parsegate.cli.parse import runner
+from parsegate.cli.parse.jobs import runner
 from parsegate_client import Client
 from tests.integration.folders.history import History, Request, start_spending
 from tests.support.commands.earlier_runs import AGENTIC_CREDITS, PAGE_CREDITS, PLAIN_CREDITS, interrupt, states

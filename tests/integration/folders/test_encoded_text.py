@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from domain.settings import Settings
-from parsegate.cli.parse import inputs
+from parsegate.cli.parse.inputs import finder
 from tests.integration.folders.history import start_spending
 from tests.support.samples.encoded_text import BASE64, mail, mailbox, priced_as_ordinary_text, wiki_export
 from tests.support.samples.large_text import beyond_text_limit
@@ -45,7 +45,7 @@ def test_parse_neither_uploads_it_nor_replaces_its_result(site, flags):
 
 
 def test_standard_input_is_not_uploaded(site, content, monkeypatch):
-    monkeypatch.setattr(inputs, "sys", SimpleNamespace(stdin=SimpleNamespace(buffer=BytesIO(content))))
+    monkeypatch.setattr(finder, "sys", SimpleNamespace(stdin=SimpleNamespace(buffer=BytesIO(content))))
     run_for_free(site, "parse", "-", "-o", "out")
     assert RAW_SOURCE not in Path("out/stdin.md").read_text()
 

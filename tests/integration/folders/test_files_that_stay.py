@@ -10,7 +10,7 @@ import pytest
 from domain.errors import RequestRejected
 from models.admin.tokens import TokenScope, create_token
 from parsegate.cli import local_mode
-from parsegate.cli.parse import server
+from parsegate.cli.parse.server import interface
 from tests.support.samples.mixed_pdfs import mixed_pdf
 
 TAG = ("--tag", "local-only")
@@ -162,7 +162,7 @@ def test_a_waiting_job_is_cancelled_if_the_token_may_not_tag_it(history, site, m
     with site.budget(0):
         site.run("parse", "in", "-o", "out")
         write("in/b.pdf")
-        monkeypatch.setattr(server.Server, "tag_local_only", lambda *_: [])
+        monkeypatch.setattr(interface.Server, "tag_local_only", lambda *_: [])
         outcome = site.run("parse", "in", "-o", "out", *TAG)
     [job] = (job for job in site.jobs() if not job["tags"])
     assert (outcome.status, job["state"]) == (1, "cancelled")

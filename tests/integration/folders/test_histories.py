@@ -5,8 +5,13 @@ from uuid import uuid4
 
 import pytest
 
-from parsegate.cli.parse import command, decision, earlier_jobs, fingerprints, jobs, local_only, pruning, runner
-from parsegate.cli.parse.unreported_changes import UnreportedChanges
+from parsegate.cli.parse import command
+from parsegate.cli.parse.decisions import decision
+from parsegate.cli.parse.jobs import earlier_jobs, job_requests, runner
+from parsegate.cli.parse.kept_local import local_only
+from parsegate.cli.parse.plan import fingerprints
+from parsegate.cli.parse.record.unreported_changes import UnreportedChanges
+from parsegate.cli.parse.results import pruning
 from tests.integration.folders.history import Broken, History, Request, start_spending
 from tests.integration.folders.steps import run_history
 
@@ -25,7 +30,7 @@ def ignore_the_files_name(patch):
 
 
 def let_the_local_parser_replace_paid_results(patch):
-    patch.setattr(jobs, "find_paid_results", lambda *_: [])
+    patch.setattr(job_requests, "find_paid_results", lambda *_: [])
 
 
 def set_nothing_aside(patch):
@@ -44,13 +49,13 @@ def overlook_the_copies_of_a_local_only_file(patch):
 
 
 def leave_lost_documents_out_of_the_quote(patch):
-    preview = jobs.Jobs.preview
+    preview = job_requests.Jobs.preview
 
     def wrong_preview(self, task):
         found = preview(self, task)
         return replace(found, action=decision.Action.COLLECT) if found.reason is decision.Reason.LOST else found
 
-    patch.setattr(jobs.Jobs, "preview", wrong_preview)
+    patch.setattr(job_requests.Jobs, "preview", wrong_preview)
 
 
 def overlook_what_is_excluded(patch):
@@ -72,7 +77,7 @@ def continue_the_jobs_of_other_commands(patch):
 
 
 def leave_retries_unmarked(patch):
-    patch.setattr(jobs, "new_command_id", lambda: str(uuid4()))
+    patch.setattr(job_requests, "new_command_id", lambda: str(uuid4()))
 
 
 def wait_for_no_bill(patch):

@@ -11,8 +11,8 @@ import pytest
 from domain.job.local_version import LOCAL_VERSION
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from models.tables import Job
-from parsegate.cli.parse.own_server import OwnServer
-from parsegate.cli.parse.server import Server
+from parsegate.cli.parse.server.interface import Server
+from parsegate.cli.parse.server.own_server import OwnServer
 from parsegate_client import Client, ConnectionFailed
 from parsegate_local.pool import ParserPool
 from tests.integration.folders.history import History

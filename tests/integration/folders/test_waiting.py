@@ -11,7 +11,7 @@ from domain.errors import Waiting
 from domain.ratelimit.parser_bulkhead import SHARED_PERMITS, ParserBulkhead, ParsersBusy
 from llamaparse.simulator.provider.job import Job as ProviderJob
 from models.tables import Job
-from parsegate.cli.parse import runner
+from parsegate.cli.parse.jobs import runner
 from parsegate_client import Client
 from tests.support.commands.earlier_runs import PLAIN_CREDITS, interrupt, states
 

@@ -19,7 +19,7 @@ from models.admin.runtime_settings import Cached, read_flags
 from models.admin.tokens import TokenScope
 from models.ratelimit.breakers import list_breakers
 from models.service_tables import Setting
-from parsegate.cli.parse import runner
+from parsegate.cli.parse.jobs import runner
 from parsegate_client import Client
 from parsegate_client import ParsegateError as ClientError
 from tests.integration.folders.site import Site, running_site

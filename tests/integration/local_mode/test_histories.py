@@ -4,7 +4,7 @@ import pytest
 
 from domain.job.local_choice import JobMode
 from models.jobs import records, redo
-from parsegate.cli.parse import local_choices
+from parsegate.cli.parse.kept_local import local_choices
 from tests.integration.local_mode.history import Broken, run_history
 
 STEPS = 15

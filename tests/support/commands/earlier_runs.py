@@ -1,6 +1,6 @@
 """Interrupts a run over a folder, and gives the states and prices of the jobs that it leaves."""
 
-from parsegate.cli.parse import runner
+from parsegate.cli.parse.jobs import runner
 from parsegate.cli.parse.planned_run import PlannedRun
 
 PAGE_CREDITS = 3

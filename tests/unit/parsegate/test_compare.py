@@ -8,7 +8,7 @@ import pytest
 from parsegate.cli.compare.differences import align
 from parsegate.cli.compare.survey import Survey
 from parsegate.cli.compare.words import read_words
-from parsegate.cli.parse.inputs import Input
+from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.savings.files import count_files
 from parsegate.cli.savings.readers import Readers
 from parsegate_local.previews.safe_html import render_markdown

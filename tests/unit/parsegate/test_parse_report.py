@@ -4,9 +4,9 @@ from decimal import Decimal
 from pathlib import Path
 
 from domain.job.states import JobState
-from parsegate.cli.parse.manifest import Entry, Origin
-from parsegate.cli.parse.records import Job
-from parsegate.cli.parse.report import Report
+from parsegate.cli.parse.record.manifest import Entry, Origin
+from parsegate.cli.parse.report.progress import Report
+from parsegate.cli.parse.server.records import Job
 
 
 def test_a_warning_alone_does_not_call_a_result_incomplete(capsys):

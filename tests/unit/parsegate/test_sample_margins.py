@@ -7,7 +7,7 @@ import pytest
 
 from domain.job.documents import PageCount
 from domain.job.page_sets import PageSet
-from parsegate.cli.parse.inputs import Input
+from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.savings import files
 from parsegate.cli.savings.files import CountedFile
 from parsegate.cli.savings.margins import Observation, share_margin, total_margin

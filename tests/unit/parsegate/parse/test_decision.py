@@ -8,11 +8,11 @@ from domain.job.documents import UNVERIFIED_WARNING
 from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.states import JobState, Provenance
 from domain.settings import Mode
-from parsegate.cli.parse.actions import Action, Decision, Reason
-from parsegate.cli.parse.decision import decide, decide_for_earlier_job, is_up_to_date, needs_another_key
-from parsegate.cli.parse.facts import Facts, Run
-from parsegate.cli.parse.manifest import Entry, Origin
-from parsegate.cli.parse.records import Job
+from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
+from parsegate.cli.parse.decisions.decision import decide, decide_for_earlier_job, is_up_to_date, needs_another_key
+from parsegate.cli.parse.decisions.facts import Facts, Run
+from parsegate.cli.parse.record.manifest import Entry, Origin
+from parsegate.cli.parse.server.records import Job
 
 LIVE = Run(Origin.PROVIDER, local_version=LOCAL_VERSION, is_local_only=False, server_mode=Mode.LOCAL)
 SIMULATED = replace(LIVE, origin=Origin.SIMULATOR, local_version=FIRST_LOCAL_VERSION)

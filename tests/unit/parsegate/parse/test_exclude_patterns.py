@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 import pytest
 
-from parsegate.cli.parse.inputs import Finder
+from parsegate.cli.parse.inputs.finder import Finder
 
 FILES = {"[HR] private/a.pdf", "Report.pdf", "scan[1].pdf", "scan1.pdf", "Old/b.pdf", "Old/c.PDF"}
 folder_or_pattern = pytest.mark.parametrize("argument", ["in", "in/*", "in/**/*.???"])

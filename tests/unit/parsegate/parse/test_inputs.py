@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from parsegate.cli.parse.inputs import Finder
-from parsegate.cli.parse.manifest import open_manifest
+from parsegate.cli.parse.inputs.finder import Finder
+from parsegate.cli.parse.record.manifest import open_manifest
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.samples.private_keys import pem, service_account
 

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from parsegate.cli.parse.names import FILES_SUFFIX, FORMATS, Namer
-from parsegate.cli.parse.outputs import relink
+from parsegate.cli.parse.results.file_names import FILES_SUFFIX, FORMATS, Namer
+from parsegate.cli.parse.results.writer import relink
 
 
 def names(folder, labels, taken=()):

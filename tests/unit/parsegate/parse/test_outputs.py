@@ -8,8 +8,8 @@ import httpx
 import pytest
 
 from domain.errors import StoreUnavailable
-from parsegate.cli.parse.manifest import VERSION, Entry, open_manifest
-from parsegate.cli.parse.outputs import FileFailed, Writer
+from parsegate.cli.parse.record.manifest import VERSION, Entry, open_manifest
+from parsegate.cli.parse.results.writer import FileFailed, Writer
 
 ENTRY = Entry("a", "/in/a.pdf", "a.pdf")
 
@@ -77,7 +77,7 @@ def test_a_copy_brings_its_other_formats_unless_they_were_edited(manifest, edit,
 
 def test_the_output_folder_of_a_newer_release_is_refused(tmp_path, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr("parsegate.cli.parse.manifest.VERSION", VERSION + 1)
+        patch.setattr("parsegate.cli.parse.record.manifest.VERSION", VERSION + 1)
         with open_manifest(tmp_path, print):
             pass
     with pytest.raises(StoreUnavailable, match="newer"), open_manifest(tmp_path, print):

@@ -6,8 +6,8 @@ from hashlib import sha256
 import pytest
 
 from domain.job.states import JobState
-from parsegate.cli.parse.manifest import KEPT_FOLDER, Entry, Origin, open_manifest
-from parsegate.cli.parse.paid_results import discard_replaced, set_aside
+from parsegate.cli.parse.record.manifest import KEPT_FOLDER, Entry, Origin, open_manifest
+from parsegate.cli.parse.results.paid_results import discard_replaced, set_aside
 
 PAID = Entry(
     "a",

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from parsegate.cli.parse.inputs import Finder
+from parsegate.cli.parse.inputs.finder import Finder
 from tests.support.samples.private_keys import BODY, pem, service_account
 
 CERTIFICATE = pem("CERTIFICATE")

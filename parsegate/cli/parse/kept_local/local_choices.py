@@ -1,0 +1,72 @@
+"""Finds the inputs for which local mode was chosen, in this run or earlier, and has that remembered.
+
+The output folder's record has their paths and contents, until a paid result is written there. The server has their
+contents, for other folders and commands.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+
+from parsegate.cli.local_mode import record_choices
+from parsegate.cli.parse.inputs.finder import Input
+from parsegate.cli.parse.kept_local.local_only import contents_outside_run, file_hashes
+from parsegate.cli.parse.plan.planner import Version
+from parsegate.cli.parse.record.manifest import Entry, Manifest
+from parsegate.cli.parse.server.interface import Server
+
+
+@dataclass
+class LocalChoices:
+    """The choices for one run's inputs.
+
+    Args:
+        versions: of the inputs that could be read, apart from those that are local-only.
+        on_server: the contents for which the server knows a choice.
+    """
+
+    manifest: Manifest
+    server: Server
+    versions: Mapping[Input, Version]
+    on_server: Collection[str]
+
+    def find(self) -> list[Input]:
+        """Return the inputs for which local mode was chosen, and their copies."""
+        if self.server.mode.is_local_by_choice:
+            return list(self.versions)
+        if not self.on_server and self.manifest.local_choices.is_empty():
+            return []
+        contents = {*self.on_server, *contents_outside_run(self.manifest.local_choices, self.versions)}
+        contents |= {version.content for item, version in self.versions.items() if self._is_remembered(item)}
+        return [item for item, version in self.versions.items() if version.content in contents]
+
+    def remember(self, inputs: Collection[Input], user_id: str | None) -> None:
+        """Record the choice for those of the inputs that have no paid result, before any of them is submitted."""
+        record = self.manifest.local_choices
+        contents = []
+        for item in inputs:
+            content = self.versions[item].content
+            if self.has_paid_result(item):
+                record.forget(item.source, item.label, content)
+            else:
+                record.add(item.source, item.label, content)
+                contents.append(content)
+        if self.server.mode.is_local_by_choice:
+            unknown = [content for content in contents if content not in self.on_server]
+            record_choices(self.server.client, file_hashes(unknown), user_id)
+
+    def has_paid_result(self, item: Input) -> bool:
+        """Whether the output folder has a paid result of the input as it is now."""
+        entry = self._entry(item)
+        return entry is not None and entry.is_paid and entry.content == self.versions[item].content
+
+    def _is_remembered(self, item: Input) -> bool:
+        """Whether the record has the input, or the server has the earlier version that this folder has parsed."""
+        if self.manifest.local_choices.covers(item.source, item.label, self.versions[item].content):
+            return True
+        entry = self._entry(item)
+        return entry is not None and not entry.is_paid and entry.content in self.on_server
+
+    def _entry(self, item: Input) -> Entry | None:
+        return self.manifest.by_source(item.source)

@@ -1,0 +1,247 @@
+"""Finds the inputs that must not be uploaded, before a run acts on any input, and protects their earlier jobs.
+
+The output folder's record keeps later runs from submitting such an input without the tag, even after the server has
+deleted its document. The server keeps an earlier job from being uploaded by a retry or a redo, once that has the tag.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Any, Final
+
+from domain.job.local_only import has_local_only_tag
+from domain.job.states import WAITING
+from parsegate.cli.local_mode import KnownFiles, find_known_files
+from parsegate.cli.parse.inputs.finder import URL_SOURCE, Input
+from parsegate.cli.parse.plan.planner import Version, read_input
+from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
+from parsegate.cli.parse.record.remembered_files import RememberedFiles
+from parsegate.cli.parse.report.progress import Report, count
+from parsegate.cli.parse.results.writer import FileFailed
+from parsegate.cli.parse.server.interface import UNFINISHED_STATES, Server
+from parsegate_client import APIError
+
+UPLOADED: Final = "It was uploaded to LlamaParse before, and the tag does not undo that."
+MAYBE_UPLOADED: Final = "An earlier run submitted it for LlamaParse, so assume that it was uploaded before."
+MAX_NAMED_JOBS: Final = 10
+"""More ids would make the advice too long to read."""
+
+
+class LocalOnly:
+    """The local-only inputs of one run. A dry run finds them, but records and tags nothing.
+
+    Args:
+        versions: of the inputs that could be read.
+    """
+
+    def __init__(
+        self,
+        versions: Mapping[Input, Version],
+        manifest: Manifest,
+        fields: Mapping[str, Any],
+        report: Report,
+        *,
+        dry_run: bool,
+    ) -> None:
+        self.inputs: set[Input] = set()
+        self.has_tag = has_local_only_tag(fields.get("tags", ()))
+        self._contents = {item: version.content for item, version in versions.items()}
+        self._left_out: dict[Input, str] = {}
+        self._versions = versions
+        self._manifest = manifest
+        self._user_id = fields.get("user_id")
+        self._report = report
+        self._dry_run = dry_run
+
+    def read_record(self, inputs: Sequence[Input]) -> None:
+        """Add the inputs that this run's tag or the output folder's record protects."""
+        elsewhere = contents_outside_run(self._manifest.local_only, self._versions)
+        known = [
+            item
+            for item in inputs
+            if self.has_tag
+            or self._content(item) in elsewhere
+            or self._manifest.local_only.covers(item.source, item.label, self._content(item))
+        ]
+        self._add(known)
+        if self.has_tag and not self._dry_run:
+            self._record_earlier_versions(inputs)
+
+    def add_left_out(self, files: Sequence[Input]) -> None:
+        """Extend this run's tag to files that it does not parse, because they may have earlier jobs."""
+        for item in files:
+            with contextlib.suppress(FileFailed):
+                self._left_out[item] = read_input(item).content
+                self._manifest.local_only.add(item.source, item.label, self._left_out[item])
+        self._record_earlier_versions(files)
+
+    def _record_earlier_versions(self, inputs: Sequence[Input]) -> None:
+        for item, entry in self._recorded(inputs).items():
+            self._manifest.local_only.add(item.source, item.label, entry.content)
+
+    def ask_server(self, server: Server) -> set[str]:
+        """Add the inputs whose content, or whose earlier version, has the tag on the server.
+
+        Returns those of these contents for which local mode was chosen, because the same request finds them.
+        """
+        checked = {entry.content for entry in self._unprotected_entries()}  # by `protect_earlier_jobs`
+        others = [item for item in self._contents if item not in self.inputs]
+        recorded = self._recorded(others)
+        contents = {item: self._content(item) for item in others}
+        found = find_known_inputs(server, contents, [entry.content for entry in recorded.values()])
+        tagged = found.tagged
+        known = [item for item in others if self._content(item) in tagged]
+        self._add([*known, *(item for item, entry in recorded.items() if entry.content in tagged)])
+        self._protect([entry for entry in self._unprotected_entries() if entry.content not in checked], server)
+        return found.kept_local
+
+    def _unprotected_entries(self) -> list[Entry]:
+        """Return the entries whose jobs are for local-only content, but are not known to have the tag."""
+        entries = [] if self._dry_run else self._manifest.local_only_entries()
+        return [entry for entry in entries if not entry.is_local_only]
+
+    def protect_earlier_jobs(self, server: Server) -> None:
+        """Tag the unprotected entries' documents. With this run's tag, check all documents of its inputs."""
+        if self._dry_run:
+            return
+        contents = {*self._contents.values(), *self._left_out.values()} if self.has_tag else set()
+        entries = self._manifest.local_only_entries()
+        self._protect([one for one in entries if not one.is_local_only or one.content in contents], server, contents)
+
+    def _protect(self, entries: Sequence[Entry], server: Server, more_contents: Collection[str] = ()) -> None:
+        """Tag the entries' documents, and the user's others with the same content. This never parses or pays."""
+        hashes = file_hashes([*more_contents, *(entry.content for entry in entries)])
+        document_ids = sorted({str(entry.document_id) for entry in entries})
+        documents = [
+            document
+            for user_id in (self._users(server) if hashes or document_ids else ())
+            for document in server.tag_local_only(hashes, document_ids, user_id)
+        ]
+        tagged = {document["document_id"] for document in documents}
+        files = self._left_out | self._contents
+        names = {content: item.shown for item, content in files.items()}
+        sources = {item.source: item.shown for item in files}
+        uploaded = [document for document in documents if document["was_uploaded"] and not server.is_trial]
+        uploads = {names[document["sha256"]]: UPLOADED for document in uploaded if document["sha256"] in names}
+        for entry in entries:
+            name = sources.get(entry.source) or names.get(entry.content, entry.label)
+            if entry.document_id in tagged:
+                if not entry.is_local_only and not entry.is_kept:
+                    self._report.say(f"protected {name}")
+                if any(document["document_id"] == entry.document_id for document in uploaded):
+                    uploads[name] = UPLOADED
+                entry.is_local_only = True
+            else:
+                if entry.origin > Origin.SIMULATOR and not entry.is_all_local:
+                    uploads.setdefault(name, MAYBE_UPLOADED)
+                entry.is_local_only = self._check_is_harmless(entry, name, server)
+            self._manifest.save(entry)
+        for name, upload in uploads.items() if self.has_tag else ():
+            self._report.note(f"warning   {name}: {upload}")
+
+    def _users(self, server: Server) -> set[str | None]:
+        """Whose documents get the tag. The command's own server would continue every user's unfinished jobs."""
+        unfinished = server.client.jobs(state=UNFINISHED_STATES) if server.is_temporary else ()
+        return {self._user_id, *(job.raw["user_id"] for job in unfinished)}
+
+    def summarize(self, server: Server) -> None:
+        """Say how many inputs stayed local. With the tag, say how far it reaches, and otherwise how to lift it."""
+        contents = {item: content for item, content in self._contents.items() if item in self.inputs}
+        job_ids = {} if server.is_scratch else find_known_inputs(server, contents).tagged
+        items = [item for item in contents if item.shown not in self._report.unprotected_names]
+        if not items:
+            return
+        say = self._report.say
+        if self.has_tag:
+            say(f"Protected from upload by the tag local-only: {count(len(items), 'document')}.")
+            if unknown := sum(contents[item] not in job_ids for item in items):
+                say(f"For {unknown:,} of them, that holds only for this output folder: the server has no document.")
+        else:
+            say(f"Not sent to LlamaParse, because of an earlier tag local-only: {count(len(items), 'document')}.")
+            documents = {job_id for ids in job_ids.values() for job_id in ids}
+            steps = [describe_deletion(documents, server)] if documents else []
+            if not self._report.is_printed:
+                steps.append("use another output folder")
+            say(f"To lift that, {', '.join(steps)}, and add --upload-local.")
+
+    def _add(self, known: Sequence[Input]) -> None:
+        """Add inputs and their copies, and record them with their current path and content."""
+        contents = set(map(self._content, known))
+        copies = [item for item, content in self._contents.items() if content in contents]
+        for item in dict.fromkeys([*known, *copies]):
+            self.inputs.add(item)
+            if item in self._contents:
+                self._report.local_only(item.shown)
+            if not self._dry_run:
+                self._manifest.local_only.add(item.source, item.label, self._content(item))
+
+    def _content(self, item: Input) -> str:
+        """Empty for a file that could not be read. Its path is protected all the same."""
+        return self._contents.get(item, "")
+
+    def _recorded(self, inputs: Iterable[Input]) -> dict[Input, Entry]:
+        entries = {item: self._manifest.by_source(item.source) for item in inputs}
+        return {item: entry for item, entry in entries.items() if entry is not None and entry.job_id is not None}
+
+    def _check_is_harmless(self, entry: Entry, name: str, server: Server) -> bool:
+        """Whether a job that the server did not tag needs no tag. Otherwise report it, and cancel it if it waits."""
+        jobs = server.jobs_of(entry.document_id)
+        if not jobs:
+            if not server.is_other(entry.server) or entry.origin == Origin.SIMULATOR:
+                return True
+            problem = f"Its job {entry.job_id} is on another server ({entry.server}), where it is not protected."
+        elif jobs[0].is_local_only:
+            return True
+        else:
+            if jobs[0].state in WAITING:
+                with contextlib.suppress(APIError):
+                    server.client.cancel(jobs[0].job_id)
+            problem = (
+                "This token may not tag its earlier job, so a retry or a redo could upload it. "
+                f"Remove it with 'parsegate jobs delete {jobs[0].job_id}'."
+            )
+        self._report.unprotected(name, problem, is_failure=self.has_tag)
+        return False
+
+
+def contents_outside_run(files: RememberedFiles, versions: Mapping[Input, Version]) -> set[str]:
+    """Read the remembered files that are no inputs, since one may have been edited and then copied to an input."""
+    sizes = {version.signature[0] for version in versions.values() if version.signature is not None}
+    contents = set()
+    for path in set(files.paths()) - {item.source for item in versions}:
+        with contextlib.suppress(OSError, FileFailed):
+            if os.path.getsize(path) in sizes:
+                contents.add(read_input(Input(path, path, path, path)).content)
+    return contents
+
+
+def find_known_inputs(server: Server, contents: Mapping[Input, str], more_contents: Iterable[str] = ()) -> KnownFiles:
+    """`find_known_files` for inputs. It names a URL by its `Version.content`."""
+    urls = {item.location: content for item, content in contents.items() if item.is_url}
+    known = find_known_files(server.client, file_hashes([*contents.values(), *more_contents]), list(urls))
+    tagged = {urls.get(file, file): job_ids for file, job_ids in known.tagged.items()}
+    return KnownFiles(tagged, {urls.get(file, file) for file in known.kept_local})
+
+
+def describe_deletion(documents: Collection[str | None], server: Server) -> str:
+    """Say how to delete the documents that have the tag. `documents` are values of `KnownFiles.tagged`."""
+    job_ids = sorted(filter(None, documents))
+    steps = [_describe_own_deletion(job_ids, server)] if job_ids else []
+    if None in documents:
+        steps.append("ask an admin to delete the other users' documents that have the tag")
+    return ", ".join(steps)
+
+
+def _describe_own_deletion(job_ids: Sequence[str], server: Server) -> str:
+    command = f"parsegate jobs delete {' '.join(job_ids[:MAX_NAMED_JOBS])}"
+    rest = len(job_ids) - MAX_NAMED_JOBS
+    more = f" and {rest:,} more, which the next run names" if rest > 0 else ""
+    start = "start 'parsegate up' and " if server.is_temporary else ""
+    return f"{start}delete the documents that have the tag ('{command}'{more})"
+
+
+def file_hashes(contents: Iterable[str]) -> list[str]:
+    """The contents that are a file's hash."""
+    return sorted({content for content in contents if content and not content.startswith(URL_SOURCE)})

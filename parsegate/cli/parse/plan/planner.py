@@ -1,0 +1,242 @@
+"""Compares the inputs with the output folder's record, to find what is left to do."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from domain.job.callers import new_command_id
+from domain.job.page_sets import PageSet
+from domain.job.states import JobState
+from domain.result.completeness import remaining_pages_warning
+from domain.settings import Mode
+from parsegate.cli.parse.decisions.actions import Decision
+from parsegate.cli.parse.decisions.decision import is_up_to_date
+from parsegate.cli.parse.inputs.finder import Input
+from parsegate.cli.parse.plan.fingerprints import Fingerprints
+from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
+from parsegate.cli.parse.report.progress import TRUNCATED_SOURCE_WARNING, Report
+from parsegate.cli.parse.results.file_names import Namer
+from parsegate.cli.parse.results.writer import FileFailed, Writer
+from parsegate.cli.parse.server.interface import Server
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    """An input as it was when the run read it.
+
+    Args:
+        content: the file's hash. A URL stands for its own content.
+        signature: the file's size and modification time.
+    """
+
+    content: str
+    signature: tuple[int, int] | None = None
+
+
+@dataclass(eq=False, slots=True)
+class Task:
+    """An input that needs a job, or whose job must be checked.
+
+    Args:
+        signature: the file's size and modification time when it was hashed.
+        is_local_only, is_kept_local, is_non_document: why the input is not uploaded. See `Run`.
+        has_mode_real: see `Run`.
+        correlation_id: tells a job that this run created from one that its idempotency key brought back.
+        is_new: no earlier run saw its job finish, so its cost counts in this one.
+        is_renewal_free: see `Facts`. It is found out once, for the plan, because that classifies the pages.
+        renewal_warning: says that its result is outdated. It is shown, but not recorded.
+        ocr_pages: how many pages OCR read, of a result that this run wrote.
+    """
+
+    input: Input
+    entry: Entry
+    signature: tuple[int, int] | None
+    fingerprints: Fingerprints
+    is_local_only: bool = False
+    is_kept_local: bool = False
+    is_non_document: bool = False
+    has_mode_real: bool = False
+    correlation_id: str = field(default_factory=new_command_id)
+    is_new: bool = False
+    is_renewal_free: bool = False
+    renewal_warning: str | None = None
+    ocr_pages: int = 0
+
+    @property
+    def stays_local(self) -> bool:
+        """Whether the local parser gets the input, even if the run uses the provider."""
+        return self.is_local_only or self.is_kept_local or self.is_non_document
+
+    @property
+    def shown_entry(self) -> Entry:
+        """The entry with every warning that the run reports."""
+        warnings = list(self.entry.warnings)
+        if self.keeps_truncated_source():
+            advice_to_retry = remaining_pages_warning(PageSet.parse(self.entry.remaining_pages))
+            warnings = [warning for warning in warnings if warning != advice_to_retry]
+            warnings.append(TRUNCATED_SOURCE_WARNING)
+        if self.renewal_warning is not None:
+            warnings.append(self.renewal_warning)
+        return replace(self.entry, warnings=warnings)
+
+    def keeps_truncated_source(self) -> bool:
+        """Whether its result is a part of the raw source of encoded text, whose rest this run does not buy."""
+        return bool(self.entry.remaining_pages) and not self.has_mode_real and self.input.has_encoded_text()
+
+    @property
+    def job_id(self) -> str | None:
+        """The job to wait for."""
+        return self.entry.rest_job_id or self.entry.job_id
+
+
+@dataclass(frozen=True)
+class LocalInputs:
+    """The inputs that a run does not upload.
+
+    Args:
+        tagged: they are local-only.
+        kept: the run uses the provider, but local mode was chosen for them earlier.
+        may_be_bought: those of `kept` for which the server no longer knows a choice, perhaps because of a redo.
+    """
+
+    tagged: Collection[Input] = ()
+    kept: Collection[Input] = ()
+    may_be_bought: Collection[Input] = ()
+
+
+@dataclass(frozen=True)
+class Plan:
+    """What a run is going to do.
+
+    Args:
+        named: the `Input.source` of each of its inputs, also of those that need no task.
+        keys: the idempotency keys of its submissions that may bring back an earlier job.
+    """
+
+    named: Collection[str] = ()
+    decisions: Mapping[Task, Decision] = field(default_factory=dict)
+    keys: Collection[str] = ()
+
+
+def file_signature(path: str) -> tuple[int, int]:
+    status = os.stat(path)
+    return status.st_size, status.st_mtime_ns
+
+
+class Planner:
+    """Turns inputs into tasks, and reports those that are up to date or unusable."""
+
+    def __init__(
+        self,
+        manifest: Manifest,
+        writer: Writer,
+        fields: Mapping[str, Any],
+        server: Server,
+        report: Report,
+        *,
+        is_routed: bool,
+    ) -> None:
+        self._manifest = manifest
+        self._writer = writer
+        self._fields = fields
+        self._server = server
+        self._report = report
+        self._is_routed = is_routed
+
+    def tasks(self, versions: Mapping[Input, Version], local: LocalInputs) -> Iterator[Task]:
+        new = (item.label for item in versions if self._manifest.by_source(item.source) is None)
+        namer = Namer(self._manifest.folder, self._manifest.names(), new)
+        for item, version in versions.items():
+            entry = self._entry(item, version.content, namer)
+            fingerprints = Fingerprints(version.content, item.filename, self._fields, is_routed=self._is_routed)
+            task = Task(
+                item,
+                entry,
+                version.signature,
+                fingerprints,
+                is_local_only=item in local.tagged,
+                is_kept_local=item in local.kept,
+                is_non_document=self._withholds(item),
+                has_mode_real=self._fields.get("mode") == Mode.REAL,
+            )
+            origin = Origin.LOCAL_PARSER if task.stays_local else self._server.origin
+            if not _is_current(entry, fingerprints, origin):
+                self._start_over(task, origin)
+            if item not in local.may_be_bought and self._is_up_to_date(task.entry, origin):
+                self._report.unchanged(item.shown, task.entry)
+            else:
+                yield task
+
+    def _withholds(self, item: Input) -> bool:
+        """Whether a run with the provider does not send this file. Encoded text has rules of its own."""
+        if "documents_only" not in self._fields or self._server.origin == Origin.LOCAL_PARSER:
+            return False
+        return item.is_non_document() and (self._fields.get("mode") == Mode.REAL or not item.has_encoded_text())
+
+    def _is_up_to_date(self, entry: Entry, origin: Origin) -> bool:
+        if entry.is_non_document and "documents_only" not in self._fields:
+            return False
+        if entry.has_long_sheet and self._fields.get("mode") == Mode.REAL:
+            return False
+        return is_up_to_date(entry, origin, self._server.local_version) and self._writer.is_complete(entry)
+
+    def _entry(self, item: Input, content: str, namer: Namer) -> Entry:
+        """Return the input's entry. One that has none takes over the entry from before its tree was moved."""
+        entry = self._manifest.by_source(item.source)
+        if entry is None:
+            namesakes = (other for other in self._manifest.by_label(item.label) if other.content == content)
+            moved = next((other for other in namesakes if self._has_left(other, item)), None)
+            entry = replace(moved or Entry(namer.name(item.label), "", item.label), source=item.source)
+            self._manifest.save(entry)
+        return entry
+
+    def _has_left(self, entry: Entry, item: Input) -> bool:
+        """Whether the entry's own input no longer needs it: it is gone, or it was copied along with this folder."""
+        if entry.is_kept:
+            return False
+        return not os.path.lexists(entry.source) or self._manifest.was_copied_with(entry.source, item.source)
+
+    def _start_over(self, task: Task, origin: Origin) -> None:
+        """Give up the task's job. A renamed or copied file takes the original's instead."""
+        entry = task.entry
+        task.entry = Entry(entry.name, entry.source, task.input.label, task.fingerprints.request)
+        for other in self._manifest.by_content(task.fingerprints.content):
+            if other.origin >= origin and task.fingerprints.is_served_by(other, origin):
+                task.entry = task.entry.with_job_of(other)
+                return
+
+
+def _is_current(entry: Entry, fingerprints: Fingerprints, origin: Origin) -> bool:
+    if entry.state == JobState.COMPLETED:
+        return fingerprints.is_served_by(entry, origin)
+    return fingerprints.is_same_work(entry)
+
+
+def read_inputs(inputs: Sequence[Input], report: Report) -> dict[Input, Version]:
+    """Read every input, and report those that cannot be parsed."""
+    versions = {}
+    for item in inputs:
+        try:
+            versions[item] = read_input(item)
+        except FileFailed as error:
+            report.failed(item.shown, str(error))
+    return versions
+
+
+def read_input(item: Input) -> Version:
+    """Raises `FileFailed` if the file is unreadable or empty."""
+    if item.is_url:
+        return Version(item.source)
+    try:
+        signature = file_signature(item.location)
+        with open(item.location, "rb") as file:
+            content = hashlib.file_digest(file, "sha256").hexdigest()
+    except OSError as error:
+        raise FileFailed(f"Cannot read it: {error.strerror}.") from None
+    if not signature[0]:
+        raise FileFailed("The file is empty.")
+    return Version(content, signature)

@@ -1,0 +1,1 @@
+"""Works out what the plan costs, before anything is sent."""

@@ -1,0 +1,197 @@
+"""Reports a run's stale results, and removes them for ``--prune``."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from parsegate.cli.parse.inputs.finder import Finder, Input
+from parsegate.cli.parse.plan.planner import Version
+from parsegate.cli.parse.record.manifest import Entry, Manifest
+from parsegate.cli.parse.report.progress import Report, count
+from parsegate.cli.parse.results.file_names import FILES_SUFFIX, FORMATS
+from parsegate.cli.parse.results.stale import NamedFolders, Stale
+
+NO_FOLDER: Final = "warning   --prune removes nothing, because it applies only to folders that the command names."
+
+
+@dataclass(slots=True)
+class Leftover:
+    """A stale result, and what the run did with its files. In a dry run, `removed` has those that it would remove."""
+
+    stale: Stale
+    removed: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+
+
+def check_can_prune(finder: Finder, folders: NamedFolders, report: Report) -> bool:
+    """Return whether the run saw all of its folders, and report it if not."""
+    if finder.unreadable:
+        _refuse(f"{finder.unreadable[0]} is missing or cannot be read", report)
+        return False
+    if folders.empty:
+        _refuse(f"{folders.empty[0]} has no documents", report)
+        return False
+    if not finder.folders:
+        report.note(NO_FOLDER)
+    return True
+
+
+def check_inputs_were_read(without_content: Sequence[Input], report: Report) -> bool:
+    """Return whether these inputs are merely empty, and report it if not. An unreadable one may be a moved file."""
+    unreadable = [item for item in without_content if not _is_empty_file(item.location)]
+    if unreadable:
+        _refuse(f"{unreadable[0].shown} cannot be read", report)
+    return not unreadable
+
+
+def _refuse(problem: str, report: Report) -> None:
+    report.not_pruned(f"--prune removes nothing, because {problem}. Check that the drive is mounted and readable.")
+
+
+def _is_empty_file(path: str) -> bool:
+    try:
+        return os.path.getsize(path) == 0
+    except OSError:
+        return False
+
+
+class Pruner:
+    """Deals with the stale results once the run's inputs have theirs.
+
+    Args:
+        unserved: the inputs that got no result.
+        running_jobs: the ids of earlier jobs that go on. Their entries stay, so that a later run can cancel them.
+    """
+
+    def __init__(
+        self,
+        manifest: Manifest,
+        report: Report,
+        versions: Mapping[Input, Version],
+        unserved: Collection[Input],
+        running_jobs: Collection[str],
+        *,
+        dry_run: bool,
+    ) -> None:
+        self._manifest = manifest
+        self._report = report
+        self._running_jobs = running_jobs
+        self._dry_run = dry_run
+        self._sources = {item.source for item in versions}
+        self._unserved_contents = {versions[item].content: item for item in unserved if item in versions}
+        self._unserved_labels = {item.label: item for item in unserved}
+        self._unread_names = {item.filename: item for item in unserved if item not in versions}
+        self._successors: dict[tuple[str, bool], str | None] = {}
+
+    def run(self, results: Sequence[Stale], *, prune: bool) -> list[Leftover]:
+        """Remove the results if `prune`, and say what was found. An entry that never had files is no result."""
+        stale_names = {stale.entry.name for stale in results}
+        leftovers = []
+        for stale in results:
+            leftover = Leftover(stale)
+            if self._manifest.files(stale.entry.name):
+                leftovers.append(leftover)
+            if not prune:
+                continue
+            reason = self._why_it_stays(stale, stale_names)
+            if reason is None:
+                self._remove(leftover)
+            else:
+                leftover.warnings.append(reason)
+        for leftover in leftovers:
+            self._describe(leftover)
+        self._summarize(leftovers, prune=prune)
+        return leftovers
+
+    def _why_it_stays(self, stale: Stale, stale_names: Collection[str]) -> str | None:
+        if stale.empty_folder is not None:
+            return (
+                f"Its result stays, because {stale.empty_folder} is empty, like a drive that is not mounted. "
+                "To prune it, remove that folder."
+            )
+        entry = stale.entry
+        moved = (
+            self._unserved_contents.get(entry.content)
+            or self._unserved_labels.get(entry.label)
+            or self._unread_names.get(os.path.basename(entry.label))
+        )
+        if moved is not None:
+            return f"Its result stays until {moved.shown} has its own."
+        key = (entry.content, entry.is_paid)
+        if key not in self._successors:
+            self._successors[key] = self._find_waiting_copy(entry, stale_names)
+        if self._successors[key] is not None:
+            return f"Its result stays until {self._successors[key]} has one that is as good."
+        return None
+
+    def _find_waiting_copy(self, entry: Entry, stale_names: Collection[str]) -> str | None:
+        """Return a file with the entry's content that lacks a result, or has a free one where the entry's is paid."""
+        for other in self._manifest.by_content(entry.content):
+            is_planned = self._dry_run and other.source in self._sources
+            if other.is_kept or other.name in stale_names or is_planned:
+                continue
+            is_served = bool(other.outputs) and other.is_paid >= entry.is_paid
+            if not is_served and os.path.exists(other.source):
+                return other.source
+        return None
+
+    def _remove(self, leftover: Leftover) -> None:
+        """Remove the files before their record, so that the next run completes what a crash leaves."""
+        manifest = self._manifest
+        entry = leftover.stale.entry
+        paths = manifest.files(entry.name)
+        edited = [path for path in paths if manifest.is_edited(path)]
+        spared = set(edited)
+        if entry.name + FORMATS["markdown"] in spared:  # It links to the images.
+            spared.update(path for path in paths if path.startswith(f"{entry.name}{FILES_SUFFIX}/"))
+        leftover.warnings += [f"{self._report.output_path(path)} was edited, so it stays." for path in edited]
+        unwanted = sorted(set(paths) - spared)
+        if self._dry_run:
+            leftover.removed = unwanted
+            return
+        manifest.changes.add(entry.name, entry.source, unwanted)
+        for path in unwanted:
+            try:
+                (manifest.folder / path).unlink(missing_ok=True)
+            except OSError as error:
+                self._report.not_pruned(f"Cannot remove {self._report.output_path(path)}: {error.strerror}.")
+                continue
+            self._remove_empty_folders(path, entry)
+            leftover.removed.append(path)
+        is_running = (entry.rest_job_id or entry.job_id) in self._running_jobs
+        if len(leftover.removed) == len(paths) and not is_running:
+            manifest.remove(entry)
+            return
+        for path in leftover.removed:
+            manifest.remove_file(path)
+
+    def _remove_empty_folders(self, path: str, entry: Entry) -> None:
+        """Results may lie beside their files. A folder that the file was in is the user's."""
+        with contextlib.suppress(OSError):
+            for parent in Path(path).parents[:-1]:
+                folder = self._manifest.folder / parent
+                if Path(entry.source).is_relative_to(folder):
+                    return
+                folder.rmdir()
+
+    def _describe(self, leftover: Leftover) -> None:
+        name = leftover.stale.shown
+        if leftover.removed:
+            verb = "would prune" if self._dry_run else "pruned"
+            self._report.say(f"{verb:<9} {name} -> {', '.join(map(self._report.output_path, leftover.removed))}")
+        for warning in leftover.warnings:
+            self._report.note(f"warning   {name}: {warning}")
+
+    def _summarize(self, leftovers: Sequence[Leftover], *, prune: bool) -> None:
+        pruned = sum(bool(leftover.removed) for leftover in leftovers)
+        if pruned:
+            self._report.say(f"{'Would prune' if self._dry_run else 'Pruned'} {count(pruned, 'result')}.")
+        if remaining := len(leftovers) - pruned:
+            was_asked = prune or self._report.could_not_prune
+            advice = "" if was_asked else " --prune removes such results, and --prune --dry-run lists them."
+            self._report.say(f"Kept {count(remaining, 'stale result')}, whose file is gone or excluded.{advice}")
