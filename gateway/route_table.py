@@ -86,10 +86,12 @@ def _document_routes(dependencies: Dependencies) -> dict[str, Resource]:
     from gateway.v1.documents.local_choices import LocalChoices
     from gateway.v1.documents.local_only import LocalOnly, LocalOnlySearch
     from gateway.v1.documents.resource import DocumentJob, Documents
+    from gateway.v1.documents.running import RunningJobs
     from gateway.v1.documents.sent import SentFiles
 
     return {
         "/v1/documents": Documents(dependencies),
+        "/v1/documents/running": RunningJobs(dependencies),
         "/v1/documents/{job_id:uuid}": DocumentJob(dependencies),
         "/v1/sent": SentFiles(dependencies),
         "/v1/local-choices": LocalChoices(dependencies),

@@ -34,6 +34,7 @@ class JobState(StrEnum):
 FINAL = frozenset({JobState.COMPLETED, JobState.FAILED, JobState.REJECTED, JobState.CANCELLED})
 WAITING = frozenset({JobState.RECEIVED, JobState.DEFERRED})
 """States in which a job may be in the admission queue."""
+RUNNING = frozenset(JobState) - FINAL - {JobState.DEFERRED}
 UNSENT = WAITING | {JobState.RESERVED}
 """States in which the provider is not working on a job, so that cancelling it is free."""
 

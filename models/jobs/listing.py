@@ -12,7 +12,7 @@ from peewee import SQL, Case, NodeList, fn
 
 from domain.ids import CallerId, loose_uuid
 from domain.job.id_prefix import id_range
-from domain.job.states import JobState
+from domain.job.states import RUNNING, JobState
 from domain.money.budgets import BudgetKey
 from domain.name_search import fold
 from domain.reach import EVERYTHING, Reach
@@ -82,6 +82,13 @@ def list_jobs(filters: JobFilter, limit: int, after: JobCursor | None = None) ->
     # A generic query plan scans all jobs by age, which is slow for a rare name or tenant.
     with reading(), without_plan_cache():
         return list(query.order_by(Job.created_at.desc(), Job.job_id.desc()).limit(limit))
+
+
+def list_running(reach: Reach, limit: int) -> list[tuple[UUID, str | None]]:
+    """List the ids and messages of up to `limit` running jobs, newest first."""
+    query = within(Job.select(Job.job_id, Job.message).where(Job.state.in_(list(RUNNING))), reach)
+    with reading(), without_plan_cache():
+        return list(query.order_by(Job.created_at.desc(), Job.job_id.desc()).limit(limit).tuples())
 
 
 def _page_selection() -> Any:

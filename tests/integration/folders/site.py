@@ -302,7 +302,8 @@ class Site:
                 write()
 
         def on_request(_, method, path, params=None, **named):
-            if path == "/v1/documents" and "document_id" not in params and "q" not in params:
+            is_poll = path == "/v1/documents" and "document_id" not in params and "q" not in params
+            if is_poll or path == "/v1/documents/running":
                 self.finish_jobs()
             if path in {"/v1/local-only", "/v1/local-choices"}:
                 write()

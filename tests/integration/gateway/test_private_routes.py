@@ -45,6 +45,7 @@ REPORTS = {
     "/v1/usage": ["format=csv", *(f"by={by}" for by in GroupBy)],
     "/v1/budget": [""],
     "/v1/storage": [""],
+    "/v1/documents/running": [""],
     "/v1/sent": [""],
     "/v1/drifts": ["all=true"],
     "/v1/deliveries": [""],

@@ -8,10 +8,10 @@ import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, replace
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 from domain.errors import ProviderUnavailable
-from domain.job.states import FINAL, JobState
+from domain.job.states import RUNNING, JobState
 from domain.settings import Mode
 from parsegate.cli.connection import describe_error
 from parsegate.cli.formatting import sentence
@@ -42,7 +42,6 @@ DISK_CHECK_S: Final = 3.0
 """After this long without a finished step, a full disk may be the cause."""
 MAX_OUTAGE_S: Final = 600.0
 STEP_GRACE_S: Final = 1.0
-_RUNNING: Final = ",".join(state.value for state in JobState if state not in FINAL and state != JobState.DEFERRED)
 
 Step = Callable[[Task], Job]
 
@@ -173,7 +172,8 @@ class Runner:
 
     def _refresh(self, *, with_deferred: bool) -> None:
         """Update the jobs that may have changed. A deferred one can start and end between two lists."""
-        listed, _ = self._list_running()
+        page = self._client.request("GET", "/v1/documents", params={"state": ",".join(RUNNING), "limit": 1000}).json()
+        listed = {job["job_id"]: job for job in page["items"]}
         outdated = []
         for job_id, job in self._counted.items():
             if job_id in listed:
@@ -228,14 +228,11 @@ class Runner:
             self._check_disks()
             self._disk_check_at = time.monotonic() + DISK_CHECK_S
 
-    def _list_running(self) -> tuple[dict[str, Any], bool]:
-        """Return the newest running jobs by their id, and whether the server has no others."""
-        page = self._client.request("GET", "/v1/documents", params={"state": _RUNNING, "limit": 1000}).json()
-        return {job["job_id"]: job for job in page["items"]}, page["next_cursor"] is None
-
     def _no_longer_running(self) -> list[Task]:
         now = time.monotonic()
-        listed, is_complete = self._list_running()
+        page = self._client.request("GET", "/v1/documents/running").json()
+        listed = {job["job_id"]: job for job in page["items"]}
+        is_complete = not page["has_more"]
         found = []
         for task, backoff in self._running.items():
             if job := listed.get(str(task.job_id)):

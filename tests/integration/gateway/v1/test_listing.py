@@ -150,3 +150,17 @@ def test_a_page_is_read_from_an_index(kind: str, tmp_path: Path) -> None:
                 plan = " ".join(str(row) for row in database.execute_sql(explain + sql, values).fetchall())
             assert "Sort" not in plan, (name, plan)
             assert "TEMP B-TREE" not in plan, (name, plan)
+
+
+def test_running_jobs_are_listed_briefly_for_their_tenant(gateway, monkeypatch):
+    older, newer, deferred, cancelled = (submit_job(number) for number in range(4))
+    submit_job(5, tenant="other")
+    Job.update(message="Waiting.").where(Job.job_id == older).execute()
+    Job.update(state="deferred").where(Job.job_id == deferred).execute()
+    gateway.client().post(f"/v1/documents/{cancelled}/cancel").raise_for_status()
+    http = gateway.client(TokenScope.READ)
+
+    items = [{"job_id": newer, "message": None}, {"job_id": older, "message": "Waiting."}]
+    assert http.get("/v1/documents/running").json() == {"items": items, "has_more": False}
+    monkeypatch.setattr("gateway.v1.documents.running.MAX_JOBS", 1)
+    assert http.get("/v1/documents/running").json() == {"items": items[:1], "has_more": True}
