@@ -37,7 +37,7 @@ def open_forms(page: Page, base_url: str) -> Iterator[str]:
     page.get_by_label("Select all").check()
     yield "selection"
     page.get_by_role("button", name="Retry selected").click()
-    page.wait_for_selector("#cost")
+    page.wait_for_selector("#uploads")
     yield "retry"
     page.get_by_role("button", name="Retry 2 jobs").click()
     page.wait_for_selector(".outcomes")
