@@ -7,7 +7,6 @@ from dataclasses import replace
 from typing import Any, Final
 from uuid import UUID
 
-from domain.errors import RequestRejected
 from domain.ids import DELETED_USER, internal_id, parse_caller_id
 from domain.money.budgets import BudgetScope, parse_budget_key
 from models.admin.audit_log import ChangeKind
@@ -16,16 +15,17 @@ from models.jobs.records import find_document, find_job
 from models.service_tables import Change
 from models.storage.erasures import DELETED_MESSAGE
 from models.tables import Delivery, Document, Erasure
-from models.tenants.contents import in_batches
+from models.tenants.contents import BudgetOwner, in_batches
 
 DELETED_URL: Final = "deleted"
 
 
 def blank_audit_log(tenant: str) -> Iterator[None]:
     """Blank the entries, and yield after each batch. Call it while the documents still have their own ids."""
+    owner = BudgetOwner(tenant)
     for changes in in_batches(Change.select(), Change.change_id):
         with reading():
-            blanked = {change.change_id: _blanked_columns(change, tenant) for change in changes}
+            blanked = {change.change_id: _blanked_columns(change, owner) for change in changes}
         if any(blanked.values()):
             with transaction():
                 for change_id, columns in blanked.items():
@@ -48,8 +48,9 @@ def blank_receivers(tenant: str) -> None:
                 Change.update(subject=DELETED_URL).where(Change.change_id == change.change_id).execute()
 
 
-def _blanked_columns(change: Change, tenant: str) -> dict[str, Any]:
+def _blanked_columns(change: Change, owner: BudgetOwner) -> dict[str, Any]:
     """Return the new columns of an entry that is about the tenant, and none for any other."""
+    tenant = owner.tenant
     match change.what:
         case ChangeKind.DOCUMENT_DELETED:
             return _blank_deletion(change, tenant)
@@ -63,7 +64,7 @@ def _blanked_columns(change: Change, tenant: str) -> dict[str, Any]:
             has_own_user = change.after.get("tenant") == tenant and change.after.get("user_id") is not None
             return {"after": {**change.after, "user_id": DELETED_USER}} if has_own_user else {}
         case ChangeKind.BUDGET_LIMIT | ChangeKind.BUDGET_INCREASE:
-            return _blank_budget(change, tenant)
+            return _blank_budget(change, owner)
         case _:
             return {}
 
@@ -85,10 +86,10 @@ def _is_own_letter(letter: dict[str, Any], tenant: str) -> bool:
     return False
 
 
-def _blank_budget(change: Change, tenant: str) -> dict[str, Any]:
-    try:
-        key = parse_budget_key(change.subject)
-    except RequestRejected:  # A long subject is stored without its end.
+def _blank_budget(change: Change, owner: BudgetOwner) -> dict[str, Any]:
+    if not owner.has(change.subject):
         return {}
-    is_own_user = key.scope is BudgetScope.USER and key.tenant == tenant
-    return {"subject": str(replace(key, subject=DELETED_USER))} if is_own_user else {}
+    key = parse_budget_key(change.subject)
+    if key.scope is not BudgetScope.USER:
+        return {}
+    return {"subject": str(replace(key, subject=DELETED_USER, tenant=owner.tenant))}

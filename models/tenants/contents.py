@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any, Final
+from uuid import UUID
 
-from peewee import Tuple, fn
+from peewee import Tuple, chunked, fn
 
 from domain.errors import RequestRejected
+from domain.ids import NO_USER
 from domain.job.states import FINAL
 from domain.money.budgets import BudgetScope, parse_budget_key
 from models.admin.tokens import TokenScope
@@ -100,21 +103,15 @@ def running_erasures(tenant: str) -> Any:
 def find_budgets(tenant: str) -> Sequence[Budget]:
     """Return the budgets of the tenant, its users and its tokens, including inherited ones."""
     with reading():
-        owner = BudgetOwner.of(tenant)
+        owner = BudgetOwner(tenant)
         return [budget for budget in Budget.select().iterator() if owner.has(budget.budget)]
 
 
 @dataclass(frozen=True)
 class BudgetOwner:
-    """Recognizes a tenant's budgets. That of a user's UUID in every tenant is not among them."""
+    """Recognizes a tenant's budgets. That of a user's UUID in every tenant is one if no other tenant has the user."""
 
     tenant: str
-    token_names: frozenset[str]
-
-    @classmethod
-    def of(cls, tenant: str) -> BudgetOwner:
-        with reading():
-            return cls(tenant, frozenset(own_tokens(tenant).select(Token.name).scalars()))
 
     def has(self, name: str) -> bool:
         """True if `name` is that of one of the budgets. It may be any text."""
@@ -123,8 +120,34 @@ class BudgetOwner:
         except RequestRejected:
             return False
         if key.scope is BudgetScope.TOKEN:
-            return key.subject in self.token_names
+            return key.subject in self._token_names
+        if key.spans_tenants:
+            return UUID(key.subject) in self._own_users
         return self.tenant == (key.subject if key.scope is BudgetScope.TENANT else key.tenant)
+
+    @cached_property
+    def _token_names(self) -> set[str]:
+        with reading():
+            return set(own_tokens(self.tenant).select(Token.name).scalars())
+
+    @cached_property
+    def _own_users(self) -> set[UUID]:
+        """The users of the tenant's documents and tokens, without those that are in use elsewhere."""
+        tokens = own_tokens(self.tenant)
+        of_documents = Job.select(Document.user_id).join(Document).where(Job.tenant == self.tenant).distinct()
+        # Beside a UUID, an external id means that its tenant was deleted.
+        other_documents = Document.select(Document.user_id).where(
+            Document.tenant != self.tenant, Document.external_user_id.is_null()
+        )
+        other_tokens = Token.select(Token.user_id).where(
+            Token.token_id.not_in(tokens.select(Token.token_id)), Token.external_user_id.is_null()
+        )
+        with reading():
+            users = {*of_documents.scalars(), *tokens.select(Token.user_id).scalars()} - {None, NO_USER}
+            users -= set(other_tokens.scalars())
+            for batch in chunked(list(users), BATCH):
+                users -= set(other_documents.where(Document.user_id.in_(batch)).distinct().scalars())
+        return users
 
 
 def job_batches(tenant: str, *conditions: Any) -> Iterator[Sequence[Job]]:

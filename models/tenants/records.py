@@ -91,7 +91,7 @@ def delete_other_events(tenant: str) -> Iterator[None]:
     with transaction():
         Batch.update(callback_url=None).where(Batch.tenant == tenant, Batch.callback_url.is_null(False)).execute()
         Endpoint.delete().where(Endpoint.tenant == tenant).execute()
-    owner = BudgetOwner.of(tenant)
+    owner = BudgetOwner(tenant)
     query = Delivery.select().where(Delivery.job.is_null())
     for deliveries in in_batches(query, Delivery.created_at, Delivery.delivery_id):
         own = [delivery.delivery_id for delivery in deliveries if _is_about(delivery, owner)]

@@ -157,6 +157,7 @@ def _describe_outcome(state: Mapping[str, Any]) -> Iterator[str]:
     for token in state["admin_tokens"]:
         yield f"  The admin token {printable(token)}, which still works. 'parsegate token revoke' revokes it."
     yield "  Its amounts, times, hashes and token names, for 'parsegate usage' and 'parsegate sent'."
+    yield "  The ids that it gave as UUIDs, in the database and in the paths that 'parsegate jobs erasure' lists."
     yield "  Its choices of what stays local."
     other_data = "the live data" if state["simulated"] else "a trial's data"
     yield f"  Whatever logs, backups, output folders and {other_data} hold."

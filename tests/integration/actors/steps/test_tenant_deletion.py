@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from itertools import islice
 from threading import Event
-from uuid import UUID
+from uuid import UUID, uuid4
 
 import httpx
 import pytest
@@ -18,6 +18,7 @@ from actors.scheduler import tenant_deletion
 from actors.scheduler.loop import sweep
 from actors.steps.erase import GIVE_UP_AFTER
 from domain.errors import RequestConflict
+from domain.ids import NO_USER
 from domain.job.states import JobState
 from models.admin.audit_log import ChangeKind, list_changes
 from models.admin.tokens import TokenScope, create_token
@@ -177,6 +178,32 @@ def test_other_tenants_lose_nothing(customers):
     other = admin.get("/v1/tenants/acme2").json()
     assert [other[name] for name in ("tokens", "documents", "deliveries", "budgets")] == [4, 2, 1, 1]
     assert [change.subject == "old/id" for change in list_changes(9, what=ChangeKind.DOCUMENT_DELETED)] == [True, False]
+
+
+def test_the_budget_of_a_users_uuid_goes_with_the_last_tenant_that_has_the_user(customers):
+    world = customers.world
+    own, only_token, shared, other_token, unknown = (str(uuid4()) for _ in range(5))
+    for user_id in (own, only_token, shared, other_token, unknown, NO_USER):
+        customers.set_budget(f"user:{user_id}/month", 100)
+    for number, user_id in enumerate((own, shared, other_token, NO_USER)):
+        world.run_until(customers.submit_secret(number, user_id=str(user_id)))
+    world.run_until(customers.submit("acme2", "a.pdf", "Another text.", user_id=shared))
+    create_token("phone", TokenScope.SUBMIT, now=world.now(), tenant="acme", user_id=UUID(only_token))
+    create_token("tablet", TokenScope.SUBMIT, now=world.now(), tenant="acme3", user_id=UUID(other_token))
+
+    def shown_users():
+        paths = ("/v1/budget", "/v1/audit", "/v1/sent", "/v1/tokens", "/v1/usage?by=user")
+        text = "".join(customers.admin.get(path).raise_for_status().text for path in paths)
+        return {user_id for user_id in (own, only_token, shared, other_token, unknown) if user_id in text}
+
+    customers.delete()
+
+    assert shown_users() == {shared, other_token, unknown}
+    kept = {f"user:{user_id}/month" for user_id in (shared, other_token, unknown, NO_USER)}
+    assert {row.budget for row in Budget.select()} == {"global/day", *kept}
+    customers.ask_to_delete("acme2")
+    customers.run()
+    assert shown_users() == {other_token, unknown}
 
 
 def test_an_attempt_in_doubt_is_settled_and_deleted_at_the_provider(customers):
