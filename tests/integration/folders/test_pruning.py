@@ -162,6 +162,17 @@ def test_results_behind_a_link_go_with_their_file_or_the_link(parse):
     assert files() == ["a.md"]
 
 
+def test_an_excluded_link_is_pruned_but_not_the_folder_that_it_leads_to(parse):
+    write("in/a.txt", "in/2026/mount/b.txt", "elsewhere/c.txt", "other/d.txt")
+    os.symlink("2026", "in/latest")
+    os.symlink("../elsewhere", "in/link")
+    parse("in", "other")
+    os.remove("in/2026/mount/b.txt")
+
+    parse("in", "other", "--prune", "--exclude", "latest", "--exclude", "link", "--exclude", "other")
+    assert files() == ["in/2026/mount/b.md", "in/a.md"]
+
+
 def test_paths_open_from_another_working_directory(parse):
     write("in/a.txt", "in/b.txt")
     parse("in", output="in/out")

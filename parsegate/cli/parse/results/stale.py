@@ -9,7 +9,6 @@ from enum import Enum, auto
 from pathlib import Path
 
 from parsegate.cli.parse.inputs.document_types import is_clutter
-from parsegate.cli.parse.inputs.excluded_files import Excluded
 from parsegate.cli.parse.inputs.finder import Finder, Input, source_of
 from parsegate.cli.parse.record.manifest import Entry, Manifest
 
@@ -44,7 +43,7 @@ class NamedFolders:
 
     def __init__(self, finder: Finder, inputs: Sequence[Input], manifest: Manifest) -> None:
         self._manifest = manifest
-        self._excluded = Excluded(finder.excluded)
+        self._excluded = finder.excluded
         self._paths = {item.source: os.path.abspath(item.location) for item in inputs if os.path.isabs(item.source)}
         self._listings: dict[str, frozenset[str] | None] = {}
         parents = {os.path.dirname(path) for pair in self._paths.items() for path in pair}
@@ -55,7 +54,7 @@ class NamedFolders:
         for argument in finder.folders:
             real = Path(argument).resolve()
             spellings = (real, Path(os.path.abspath(argument)))
-            if occupied.isdisjoint(spellings) and not self._excluded.covers(str(real)):
+            if occupied.isdisjoint(spellings) and not self._is_excluded(argument, Path()):
                 self.empty.append(argument)
                 continue
             self._arguments |= {path: argument for path in spellings if path.resolve() == real}
@@ -94,13 +93,20 @@ class NamedFolders:
 
     def _check(self, entry: Entry, argument: str, rest: Path) -> Stale | None:
         path = os.path.join(argument, rest)
-        if self._excluded.covers(entry.source):
+        if self._is_excluded(argument, rest):
             return Stale(entry, path)
         presence, empty_folder = self._look_for(argument, rest)
         is_same_file = presence is _Presence.PRESENT and source_of(path) == entry.source
         if is_same_file or presence is _Presence.UNKNOWN:
             return None
         return Stale(entry, path, empty_folder)
+
+    def _is_excluded(self, argument: str, rest: Path) -> bool:
+        """Whether a path or a folder on it is excluded. An excluded link says nothing about other ways to its files."""
+        if not self._excluded:
+            return False
+        paths = [argument, *(os.path.join(argument, part) for part in (rest, *rest.parents))]
+        return any(source_of(path) in self._excluded for path in paths)
 
     def _check_former_folder(self, entry: Entry, known: dict[str, set[str]]) -> Stale | None:
         """Check whether the entry's file was in a folder that has since moved to one that the run names."""
