@@ -166,9 +166,9 @@ def blank_texts(document_ids: Sequence[UUID]) -> None:
     """Blank the free text about documents: an error may quote a name, URL or content in any form."""
     is_own = Job.document.in_(document_ids)
     Job.update(**message_columns(DELETED_MESSAGE), warnings=None).where(is_own).execute()
-    History.update(why=DELETED_MESSAGE).where(
-        History.job_id.in_(Job.select(Job.job_id).where(is_own)), History.why != DELETED_MESSAGE
-    ).execute()
+    # Not a subquery: without statistics, as after an import, PostgreSQL would read the whole history for it.
+    job_ids = list(Job.select(Job.job_id).where(is_own).scalars())
+    History.update(why=DELETED_MESSAGE).where(History.job_id.in_(job_ids), History.why != DELETED_MESSAGE).execute()
 
 
 def find_expired(until: datetime, limit: int | None) -> Sequence[UUID]:
