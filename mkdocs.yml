@@ -31,7 +31,11 @@ nav:
       - guides/without-a-key.md
       - guides/go-live.md
   - Topics:
-      - parsing.md
+      - submitting.md
+      - results.md
+      - deletion.md
+      - parse-command.md
+      - encoded-text.md
       - routing.md
       - spending.md
       - tenants.md

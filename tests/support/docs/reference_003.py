@@ -85,7 +85,7 @@ The response is 200 with `success`, `message`, `job_id`, `document_id` and `proc
 gets 401, and an invalid event gets 422; `parsegate webhooks rejected` shows why. A result or failure is accepted only
 if the body contains the `job_id` and the `parse_job_id` that the job is waiting for. Any other event only makes
 Parsegate fetch the job's status from the provider. Such a result has only Markdown and text, and does not
-[continue](../parsing.md#continuation) past its page limit.
+[continue](../submitting.md#continuation) past its page limit.
 
 ## States
 

@@ -49,29 +49,6 @@ PARSEGATE_RESULTS_URL=file://$HOME/results
 To use one ledger from several working directories, share the data directory. A database without its store pays again.
 
 If `HOME` is empty or unset, the user's entry in the password database gives the directory.
-
-## Data of earlier releases
-
-Data in these places stays in use, so that nothing is paid for again. `parse`, `compare`, `up` and `doctor` warn of it.
-
-### A folder named `~` or `$HOME`
-
-Releases up to 0.13.1 made one in each working directory, each with its own budget. It is used from there even if the
-home directory has data too.
-
-**Set each variable that the warning names.** To share one budget among several such folders, choose one and use
-its path everywhere. The others' spending and paid pages do not count there, so let their jobs finish first.
-
-**Leave the folder where it is.** In a shell, `~` and `$HOME` name your real home directory.
-
-### A database outside its folder
-
-With `#`, `?` or `%20` in the data directory's path, releases up to 0.13.2 put the database elsewhere. `Case #1` and
-`Case #2` shared a file named `Case ` beside them. Until it is copied in, back up that file too.
-
-Let the jobs of all those folders finish, stop Parsegate, and **run the warning's commands** for each folder.
-Leave the earlier file where it is. A copy has the other folders' jobs but not their results, so a quote can call their
-files free, although they are billed.
 """
 UNSET: Final = " Unset: "
 """What begins the last sentence about a setting whose default is no value."""
