@@ -206,11 +206,12 @@ def _record_failure(context: Context, delivery: Delivery, error: ParsegateError)
     else:
         due_at = context.retry_at(delivery.tries, max_s=MAX_WAIT_S)
     with transaction():
-        deliveries.mark_failed(delivery.delivery_id, str(error), now=now, due_at=due_at)
         if isinstance(error, SourceUnavailable):
             # Only the endpoint's own failures count towards disabling it.
             url = urls_of([delivery.target])[delivery.target]
             disabled = endpoints.record_failure(str(delivery.tenant), url, str(error), now)
             if disabled is not None:
                 context.events.endpoint_disabled(disabled, now)
+        # After the endpoint, as in `record_recovery`, or the two could deadlock.
+        deliveries.mark_failed(delivery.delivery_id, str(error), now=now, due_at=due_at)
     log.warning("event not delivered", delivery_id=str(delivery.delivery_id), error=str(error), due_at=str(due_at))

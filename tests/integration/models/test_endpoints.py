@@ -22,7 +22,9 @@ from domain.wire.events import EventType
 from gateway.dependencies import host_now
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.admin.tokens import TokenScope
+from models.db.database import database
 from models.jobs.cancel import cancel_job
+from models.migrations import steps
 from models.outbox import deliveries, endpoints
 from models.outbox.backlog import count_backlog
 from models.outbox.job_webhooks import TARGET, Webhook, add_webhooks, urls_of
@@ -33,6 +35,7 @@ from tests.support.database import KINDS, state_of
 from tests.support.decoy import SECOND_LOOPBACK, decoy_server
 from tests.support.gateway_harness import RecordingPublisher, running_gateway
 from tests.support.provider.simulator_control import Receiver
+from tests.support.races import overtaken
 from tests.support.world import World, world_of
 
 pytest_plugins = ["tests.support.provider.simulator_fixtures"]
@@ -275,6 +278,37 @@ def test_first_success_releases_the_receivers_backlog_a_minute_after_each_failur
     pass_seconds(world, 60)
     assert reload(recent).delivered_at is not None
     assert (reload(of_other_tenant).tries, reload(to_other_url).tries) == (1, 1)
+
+
+@pytest.mark.both_databases
+def test_a_failure_during_the_release_does_not_deadlock_with_it(world, receiver):
+    delivery = failing_delivery(world, receiver)
+    endpoint = row_of(receiver)
+    receiver.statuses[:] = [503]
+
+    overtaken(
+        late=lambda: notify(world.services, delivery.delivery_id),
+        change=lambda: endpoints.record_failure("t", receiver.url, "locks the endpoint", world.now()),
+        then=lambda: endpoints.record_recovery(endpoint, uuid4(), world.now()),
+    )
+
+    assert (reload(delivery).tries, row_of(receiver).failures) == (2, 1)
+
+
+@pytest.mark.both_databases
+def test_the_migration_lets_a_backlog_of_an_earlier_release_be_released(world, receiver):
+    failing = failing_delivery(world, receiver)
+    given_up = failing_delivery(world, receiver)
+    deliveries.mark_failed(given_up.delivery_id, "503", now=world.now(), due_at=None)
+    untried = create_delivery(world, receiver)
+    database.execute_sql("UPDATE delivery SET release_at = NULL")
+
+    (migration,) = (text for _, name, text in steps() if name == "delivery_backlog")
+    database.execute_sql(migration[migration.index("UPDATE") :])
+
+    notify(world.services, untried.delivery_id)
+    pass_seconds(world, 1)
+    assert [reload(one).delivered_at is not None for one in (untried, failing, given_up)] == [True, True, False]
 
 
 def test_release_finds_the_deliveries_of_a_llamacloud_webhook(world, receiver):
