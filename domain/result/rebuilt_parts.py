@@ -83,7 +83,8 @@ def _page_items(page: Json, result: Json) -> list[Json]:
     text: str = page.get("text", markdown)
     is_local = (page.get("provenance") or result.get("provenance")) not in FROM_PROVIDER
     if is_local and markdown != text and ("\\" in markdown or "<br>" in markdown):
-        items = [_item(block, _unescape) for block in _blocks(markdown)]
+        unchanged = set(_blocks(text))  # An indented listing in a text file has no escapes.
+        items = [_item(block, str if block in unchanged else _unescape) for block in _blocks(markdown)]
         if sum(item["csv" if item["type"] == "table" else "value"].count("\\") for item in items) >= text.count("\\"):
             return items
     return [_item(block, str) for block in _blocks(markdown)]

@@ -1,6 +1,7 @@
 """Items that are rebuilt from Markdown keep code, tables and formulas whole."""
 
 from domain.result.rebuilt_parts import PART_BUILDERS
+from parsegate_local.writing.plain_text import text_page
 from tests.support.samples.provider_markdown import CODE, TABLE
 
 
@@ -31,3 +32,9 @@ def test_only_the_escapes_of_the_local_parser_are_removed():
 
 def test_a_result_of_an_earlier_release_keeps_its_backslashes():
     assert values("local", r"**Open** \\host\*", r"Open \\host\*") == [r"**Open** \\host\*"]
+
+
+def test_an_indented_listing_does_not_keep_the_escapes_of_the_text_around_it():
+    blocks = ["Box 120*80*60", r"    copy \\host\share <br>"]
+    page = text_page(1, "\n\n".join(blocks))
+    assert values("local", page.markdown, page.text) == blocks
