@@ -78,10 +78,9 @@ def retry_jobs(
             quotes, is_all_accepted = _quote_all(client, selected, body)
             _print_review(quotes)
             if dry_run:
-                if as_json:
-                    print_json(list(quotes))
-                elif quotes:
-                    click.echo("\n".join(quotes))
+                _print_ids(list(quotes), as_json)
+                if job_ids and not is_all_accepted:
+                    sys.exit(1)
                 return
             if quotes and not yes and sys.stdin.isatty() and not confirm("Retry?"):
                 raise click.Abort
@@ -121,6 +120,13 @@ def _quote_all(client: Client, job_ids: Sequence[str], body: Json) -> tuple[dict
         else:
             _report_repeat(job_id, quote["retried_as"])
     return quotes, is_all_accepted
+
+
+def _print_ids(job_ids: Sequence[str], as_json: bool) -> None:
+    if as_json:
+        print_json(job_ids)
+    elif job_ids:
+        click.echo("\n".join(job_ids))
 
 
 def _report_repeat(job_id: str, retry_id: str) -> None:

@@ -202,3 +202,10 @@ def test_submit_and_quote_keep_a_name_with_a_quote_or_its_escape(site, name):
     submit(site, name=name)
     quote = json.loads(run(site, "quote", str(site.folder / name), "--json").stdout)
     assert (Job.get().document.filename, quote["files"][0]["filename"]) == (name, name)
+
+
+def test_a_dry_run_fails_if_a_named_job_cannot_be_retried(site):
+    cancelled, running = submit(site), submit(site, name="other.pdf")
+    run(site, "jobs", "cancel", cancelled)
+    assert run(site, "jobs", "retry", cancelled, "--dry-run").stdout.split() == [cancelled]
+    assert run(site, "jobs", "retry", cancelled, running, "--dry-run", status=1).stdout.split() == [cancelled]
