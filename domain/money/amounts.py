@@ -33,6 +33,8 @@ _THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}((,\d{3})+\.\d+|(,\d{3}){2,})")
 """Commas that cannot be decimal commas, because there are several or a decimal point follows."""
 _AMBIGUOUS: Final = re.compile(r"(?P<whole>[1-9]\d{0,2})(?P<mark>[,.])(?P<rest>\d{3})")
 """One mark before three digits, which separates thousands in some countries and decimals in others."""
+_CUT_BY_SHELL: Final = re.compile(r"(,\d{3}|0+,000)[\d.,]*")
+"""What a shell leaves of ``$2,500`` or ``$10,000``."""
 _CURRENCY_CODE: Final = re.compile(r"[a-z]{3} ?[\d.,]+|\$?[\d.,]+ ?([a-z]{3}|euros?|pounds?)")
 _MAX_AMOUNT_CHARS: Final = 100
 _MAX_EXPONENT: Final = 400
@@ -100,7 +102,7 @@ def _check_meaning(number: re.Match[str], unit: Unit, *, names_unit: bool) -> No
         return
     decimal = f"{whole}.{rest}".rstrip("0").rstrip(".")
     if not rest.endswith("0"):
-        decimal = f"${decimal}" if unit is Unit.USD else f"{decimal} credits"
+        decimal += unit.value  # A shell would change an amount with a dollar sign or a space.
     name = "comma" if mark == "," else "point"
     raise ValueError(
         f"must be written {whole}{rest} or {decimal}: the {name} is ambiguous, as it can mark thousands or decimals"
@@ -108,6 +110,8 @@ def _check_meaning(number: re.Match[str], unit: Unit, *, names_unit: bool) -> No
 
 
 def _describe_bad_number(number: str, unit: Unit | None) -> str:
+    if _CUT_BY_SHELL.fullmatch(number):
+        return "must be in single quotes if it has a dollar sign, as in '$1,000': a shell removes the first digit"
     if re.fullmatch(r"[\d.]*,[\d.,]*", number):
         return "must have a point for decimals and no comma, such as 1234.50"
     has_symbol = any(unicodedata.category(character) == "Sc" for character in number)

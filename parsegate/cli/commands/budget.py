@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
@@ -43,7 +43,7 @@ def show_budget(all_users: bool, as_json: bool) -> None:
 
 # Parse -1 as an (invalid) amount rather than as an option.
 @budget.command("set", context_settings={"ignore_unknown_options": True})
-@click.argument("amount", required=False)
+@click.argument("words", nargs=-1, metavar="[AMOUNT]")
 @click.option(
     "--budget",
     "name",
@@ -54,10 +54,10 @@ def show_budget(all_users: bool, as_json: bool) -> None:
 @click.option("--extra", default=None, metavar="AMOUNT", help="Grant a temporary increase instead; 0 ends it.")
 @click.option("--until", default=None, metavar="TIME", help="When the increase ends, such as today, 18:00 or 12h.")
 @json_option
-def set_budget(amount: str | None, name: str, extra: str | None, until: str | None, as_json: bool) -> None:
+def set_budget(words: Sequence[str], name: str, extra: str | None, until: str | None, as_json: bool) -> None:
     """Set a budget or grant a temporary increase.
 
-    AMOUNT is dollars (12.50), credits (8000credits) or unlimited. The change applies to every process at once, and
+    AMOUNT is dollars (12.50), credits (8,000 credits) or unlimited. The change applies to every process at once, and
     waiting jobs start as soon as they fit. A limit or an increase in dollars follows the price of a credit.
 
     each-user is the limit of every user who has none of their own, counted for each tenant and user. It does not apply
@@ -68,7 +68,7 @@ def set_budget(amount: str | None, name: str, extra: str | None, until: str | No
 
     Example: parsegate budget set 100 --budget tenant:acme/month
     """
-    change = _build_change(amount, name, extra, until)
+    change = _build_change(" ".join(words) if words else None, name, extra, until)
     budgets = call_once("PUT", "/v1/budget", json=change)
     if not as_json:
         click.echo(_confirmation(change))

@@ -75,7 +75,7 @@ def test_many_files_are_quoted_as_one(run: Start) -> None:
 def test_budget_is_set_and_shown(run: Start) -> None:
     assert re.search(r"global/day +\$10\.00 +\$0\.00 ", output_of(run("budget", "show")))
     assert said(run("budget", "set", "12.50", "--json"))["daily_limit_usd"] == 12.5
-    assert "8,000 credits" in output_of(run("budget", "set", "8000credits", "--budget", "tenant:acme/month"))
+    assert "8,000 credits" in output_of(run("budget", "set", "8,000", "credits", "--budget", "tenant:acme/month"))
     until = (datetime.now(UTC) + timedelta(hours=2)).isoformat(timespec="seconds")
     shown = output_of(run("budget", "set", "--extra", "5", "--until", until))
     assert re.search(r"global/day +\$12\.50 \+ \$5\.00 +\$0\.00 +\$0\.00 +\$17\.50 ", shown)

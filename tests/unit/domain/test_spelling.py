@@ -1,6 +1,7 @@
 """Values are accepted as people type them, and mean the same as their canonical form."""
 
 import json
+import shlex
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from uuid import UUID
@@ -75,6 +76,7 @@ def test_unambiguous_commas_and_units_are_read(text, amount):
     [
         ("1,000", "1000 or 1: the comma is ambiguous"),
         *[(text, "point for decimals") for text in ("12,50", "1.000,50", "1,00.5")],
+        *[(text, "single quotes") for text in (",500", "0,000", ",000.50")],
         *[(text, "currency") for text in ("€5", "5 EUR", "£5", "C$5", "$5 CAD", "5euros", "CHF 5")],
         *[(text, "not credits") for text in ("5 credits", "$5 credits")],
         *[(text, "1,000,000") for text in ("$-5", "1e-999999999")],
@@ -128,12 +130,13 @@ def test_unclear_duration_is_rejected(text):
         parse_deadline(text, NOW, BERLIN)
 
 
-@pytest.mark.parametrize("text", ["1.000", "12.345", "$1.000", "$2.500", "10.000 credits", "10,000"])
+@pytest.mark.parametrize("text", ["1.000", "12.345", "$1.000", "$2.500", "10.000 credits", "10,000", "1,125"])
 def test_an_ambiguous_amount_is_refused_with_two_spellings_that_work(text):
     with pytest.raises(ValueError, match="ambiguous") as refusal:
         parse_amount(text)
     thousands, decimal = str(refusal.value).removeprefix("must be written ").partition(":")[0].split(" or ")
     assert parse_amount(thousands).value == parse_amount(decimal).value * 1000
+    assert shlex.quote(decimal) == decimal, "a shell must not change it"
 
 
 def test_a_point_marks_decimals_in_settings_and_json_numbers():
