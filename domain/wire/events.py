@@ -39,7 +39,7 @@ class DocumentData(TypedDict):
     `simulated` is true if the bundled simulator stood in for the provider.
 
     `is_fallback` is true if the local parser stood in for pages that were meant for the provider. `is_encoded_text` is
-    true if the file is parsed locally because the provider does not read it. Events from before 0.12.1 lack both.
+    true if the file is parsed locally because the provider does not read it.
     """
 
     job_id: str

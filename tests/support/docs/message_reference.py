@@ -15,9 +15,8 @@ from domain.wire.messages import EVENTS_EXCHANGE, SUBMIT_EXCHANGE
 from tests.support.docs.reference_tables import NOTE, table
 
 EVENTS: Final[Mapping[EventType, str]] = {
-    EventType.PARSED: "A result was stored. `parsed_path` is its location and `parsed_sha256` its checksum.",
-    EventType.FAILED: "A job ended without a result or was cancelled, or a message was refused. "
-    "See `state`, `reason` and `message`.",
+    EventType.PARSED: "A result was stored.",
+    EventType.FAILED: "A job ended without a result or was cancelled, or a message was refused.",
     EventType.DEFERRED: "A job is waiting for budget or for the provider's credits. `message` says until when.",
     EventType.THRESHOLD: "A budget reached one of `PARSEGATE_BUDGET_THRESHOLDS`, given in `percent`.",
     EventType.EXHAUSTED: "A document did not fit a budget, for the first time in the budget's window. Also sent, "
