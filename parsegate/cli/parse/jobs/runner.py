@@ -172,7 +172,9 @@ class Runner:
 
     def _refresh(self, *, with_deferred: bool) -> None:
         """Update the jobs that may have changed. A deferred one can start and end between two lists."""
-        page = self._client.request("GET", "/v1/documents", params={"state": ",".join(RUNNING), "limit": 1000}).json()
+        page = self._client.request(
+            "GET", "/v1/documents", params={"state": ",".join(map(str, RUNNING)), "limit": 1000}
+        ).json()
         listed = {job["job_id"]: job for job in page["items"]}
         outdated = []
         for job_id, job in self._counted.items():
