@@ -73,6 +73,7 @@ def _error_context(error: RequestRejected | None) -> dict[str, Any]:
 
 NOTICES: Final[Mapping[str, str]] = {
     "cancelled": "Job cancelled.",
+    "already_ended": "The job had already ended, so it was not cancelled.",
     "retried": "Document resubmitted. This is its new job.",
     "already_retried": "The job was already retried, so nothing was submitted. This is the document's latest job.",
     "deleted": "Document deleted.",
@@ -92,7 +93,7 @@ NOTICES: Final[Mapping[str, str]] = {
     "enabled": "Receiver enabled. Resend the events that it missed.",
 }
 """Confirmation messages, keyed by the `done` query parameter."""
-WARNINGS: Final = frozenset({"already_retried", "budget_unused"})
+WARNINGS: Final = frozenset({"already_ended", "already_retried", "budget_unused"})
 """The notices that report no plain success."""
 
 

@@ -31,6 +31,14 @@ HEADERS: Final[Mapping[str, str]] = {
     # With `no-referrer`, browsers send our own forms with a null Origin (Fetch, "append a request Origin header").
     "Referrer-Policy": "same-origin",
 }
+_ERROR_TITLES: Final[Mapping[int, str]] = {
+    HTTPStatus.FORBIDDEN: "Not allowed",
+    HTTPStatus.NOT_FOUND: "Not found",
+    HTTPStatus.CONFLICT: "Not possible now",
+    HTTPStatus.GONE: "No longer available",
+    HTTPStatus.UNPROCESSABLE_ENTITY: "Invalid request",
+}
+"""In place of the HTTP phrases that say little to a reader."""
 
 
 def _decimals(rows: Iterable[Any], name: str) -> int:
@@ -62,5 +70,7 @@ def send_html(resp: falcon.asgi.Response, text: str, status: int = 200) -> None:
 
 
 def send_error_page(resp: falcon.asgi.Response, status: int, sentence: str, correlation_id: str) -> None:
-    title = HTTPStatus(status).phrase
+    title = _ERROR_TITLES.get(status) or HTTPStatus(status).phrase.capitalize()
+    if sentence == HTTPStatus.NOT_FOUND.description:
+        sentence = "There is no page at this address."
     send_html(resp, render("error.html", title=title, sentence=sentence, correlation_id=correlation_id), status)

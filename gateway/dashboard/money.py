@@ -202,6 +202,10 @@ class Viewer:
             return "all tenants"
         return f"tenant {self.bearer.tenant}" if self.user_id is None else f"user {self.bearer.given_user_id}"
 
+    def describe_within(self, tenant: str | None) -> str:
+        """Describe what is shown with a filter by tenant. Only an admin's filter narrows anything."""
+        return f"tenant {tenant}" if tenant and self.is_admin else self.description
+
     @property
     def reach(self) -> Reach:
         return self.bearer.reach

@@ -165,7 +165,7 @@ def _form(params: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> di
             "This month": Days(today.replace(day=1), today),
             "Last month": Days(end_of_last_month.replace(day=1), end_of_last_month),
         },
-        "whose": f"tenant {tenant}" if tenant else viewer.description,
+        "whose": viewer.describe_within(tenant),
         "zone": formatter.zone.key,
     }
 

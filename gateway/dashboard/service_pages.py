@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
@@ -11,6 +12,7 @@ import falcon.asgi
 
 from domain.errors import RequestRejected
 from domain.job.price_fields import refuse_ignored
+from domain.job.waiting import WaitCause, wait_cause_of
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode
 from gateway.dashboard.fields import parse_choice
@@ -38,7 +40,8 @@ from models.db.database import server_now
 from models.jobs.fallbacks import RECENT_DAYS, REDO_COMMAND, count_fallbacks, list_fallbacks
 from models.jobs.listing import JobFilter, list_jobs
 from models.ratelimit.breakers import list_breakers
-from models.ratelimit.status import list_limits, list_waiting_jobs
+from models.ratelimit.status import WaitingJob, list_limits, list_waiting_jobs
+from models.tables import Job
 
 MAX_WAITING: Final = 50
 MAX_FALLBACKS: Final = 20
@@ -89,7 +92,7 @@ class ServicePage(Page):
         limits = list_limits(configured_limits(self._settings), now)
         waiting = list_waiting_jobs(MAX_WAITING, viewer.reach, limits)
         visible = list_jobs(JobFilter(job_ids=[each.job_id for each in waiting]), MAX_WAITING)
-        filenames = {job.job_id: job.document.filename for job in visible}
+        jobs = {job.job_id: job for job in visible}
         mode = self._mode.show()
         return {
             "mode": mode,
@@ -106,11 +109,16 @@ class ServicePage(Page):
             ],
             "limits": [LimitView.from_status(each) for each in limits],
             "waiting": [
-                (each, filenames[each.job_id], "" if each.at is None else formatter.time(each.at))
+                (_with_budget_cause(each, job), job.document.filename, formatter.time(each.at) if each.at else "")
                 for each in waiting
-                if each.job_id in filenames
+                if (job := jobs.get(each.job_id))
             ],
         }
+
+
+def _with_budget_cause(waiting: WaitingJob, job: Job) -> WaitingJob:
+    """Tell a job that waits for a budget from one that waits for its turn, which share a queue."""
+    return replace(waiting, cause=WaitCause.BUDGET) if wait_cause_of(job) is WaitCause.BUDGET else waiting
 
 
 class DeadLettersPage(Page):

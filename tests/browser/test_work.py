@@ -126,7 +126,7 @@ def test_the_mode_and_a_limit_are_changed(visit: Visit) -> None:
     user.press(page.get_by_role("button", name="Save mode"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["mode"])
     expect(page.locator("#mode")).to_have_text("Local parser only")
-    user.write(page.get_by_label("Requests/seconds"), "10/2")
+    user.write(page.get_by_label("New limit"), "10/2")
     user.press(page.get_by_role("button", name="Set"))
     expect(page.locator("#limit-parse")).to_contain_text("10 per 2 seconds")
 
@@ -200,4 +200,4 @@ def test_read_only_token_sees_only_its_tenant_and_no_actions(visit: Visit) -> No
     expect(page.get_by_role("heading", name="Status", exact=True)).to_be_visible()
     assert page.get_by_role("button", name="Save mode").count() == 0
     page.goto(f"{visit.gateway.url}/dashboard/dead-letters")
-    expect(page.get_by_role("heading", name="Forbidden")).to_be_visible()
+    expect(page.get_by_role("heading", name="Not allowed")).to_be_visible()

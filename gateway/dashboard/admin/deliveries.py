@@ -118,8 +118,8 @@ class DeliveriesPage(Page):
         outcome = self._backlog.redeliver(viewer.bearer)
         if outcome.skipped:
             raise RequestConflict(
-                f"Queued {counted(outcome.queued, 'event')}. Skipped {outcome.skipped:,} resent less than a minute "
-                "ago. Try again in a minute."
+                f"Queued {outcome.queued:,} of {counted(outcome.queued + outcome.skipped, 'event')}. "
+                "An event can be resent only once a minute, so try again in a minute."
             )
         if not outcome.queued:
             raise RequestConflict("No events are failing any more, so none was sent.")

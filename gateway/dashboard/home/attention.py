@@ -139,14 +139,14 @@ def _budget_items(today: MoneyOverview, mode: Mode) -> Iterator[Item]:
         )
     if others := low[MAX_BUDGETS:]:
         title = f"{counted(len(others), 'more budget')} running low"
-        yield Item("budgets", title, "Each is close to its limit or used up.", "View budgets", url(BUDGETS_PATH))
+        yield Item("budgets", title, "Close to the limit, or used up.", "View budgets", url(BUDGETS_PATH))
     for users in today.users.values():
         if users.exhausted:
             adjective = "daily" if users.period is Period.DAY else "monthly"
             title = f"{counted(users.exhausted, users.member)} used up their {adjective} budget"
             name = f"{users.member}s-{users.period}"
             link = f"{url(BUDGETS_PATH)}#{name}"
-            yield Item(name, title, "They have the default limit.", f"View {users.member}s", link)
+            yield Item(name, title, "The default limit applies.", f"View {users.member}s", link)
 
 
 def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
@@ -155,13 +155,13 @@ def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
         if count_waiting_for_credits(viewer.reach, 1):
             lacking = "credits or budget" if lacks_budget else "credits"
             title = f"{_jobs(deferred)} waiting for {lacking}"
-            detail = "They start once the LlamaParse account has credits, if their budget has room."
+            detail = "A job starts once the LlamaParse account has credits, if its budget has room."
         elif lacks_budget:
             title = f"{_jobs(deferred)} waiting for budget"
-            detail = "They start when their budget resets or is raised."
+            detail = "A job starts when its budget resets or is raised."
         else:
             title = f"{_jobs(deferred)} waiting"
-            detail = "They start in their turn, or when a duplicate has their pages."
+            detail = "A job starts in its turn, or when a duplicate has its pages."
         yield Item("deferred", title, detail, "View jobs", url(JOBS_PATH, state="deferred"))
     first_day = recent_days(formatter.now, FAILURE_DAYS, formatter.zone)[0]
     if failed := count_unresolved(first_day.starts_at, viewer.reach, MAX_COUNT + 1):
@@ -229,7 +229,9 @@ def _operator_items(formatter: Formatter, dead_letters: int | None) -> Iterator[
         yield Item("letters", "Dead letters cannot be read", "RabbitMQ may be unavailable.", "See why", letters_link)
     elif dead_letters:
         title = f"{counted(dead_letters, 'message')} could not be processed"
-        yield Item("letters", title, "They are kept as dead letters.", "Replay or drop", letters_link)
+        yield Item(
+            "letters", title, "Dead letters are kept until you replay or drop them.", "Replay or drop", letters_link
+        )
     # Anybody can send an unsigned request. A wrong signature may be a key that differs between processes.
     if count_recent_rejections("signature_wrong", formatter.now - timedelta(days=1)):
         detail = "Seen in the last 24 hours. Check that all processes have the same secret key."

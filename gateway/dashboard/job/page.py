@@ -11,7 +11,7 @@ from uuid import UUID
 import falcon
 import falcon.asgi
 
-from domain.errors import ResultLost
+from domain.errors import RequestConflict, ResultLost
 from domain.job.coverage import has_readable_result, remaining_pages, retryable_pages, shows_result
 from domain.job.fallback import is_fallback
 from domain.job.local_kinds import has_local_kind
@@ -159,5 +159,9 @@ class CancelJobAction(Page):
     @requires(TokenScope.SUBMIT)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         await read_form(req, current_session(req))
-        await run_in(self._pool, JobCancel(self._dependencies).cancel, job_id, bearer_of(req))
-        redirect(resp, f"{JOBS_PATH}/{job_id}?done=cancelled")
+        try:
+            await run_in(self._pool, JobCancel(self._dependencies).cancel, job_id, bearer_of(req))
+        except RequestConflict:
+            redirect(resp, f"{JOBS_PATH}/{job_id}?done=already_ended")
+        else:
+            redirect(resp, f"{JOBS_PATH}/{job_id}?done=cancelled")

@@ -22,7 +22,7 @@ from models.jobs.attempts import for_job
 from models.jobs.message_log import MessageOutcome, messages_of
 from models.jobs.records import history
 from models.money.ledger import entries
-from models.outbox.deliveries import EVENTS, events_of_job
+from models.outbox.deliveries import EVENTS, events_of_job, is_failing
 from models.outbox.job_webhooks import urls_of
 from models.ratelimit.call_log import LATE_WEBHOOK, list_calls
 from models.service_tables import Permit
@@ -133,7 +133,8 @@ def _ledger_entry(entry: LedgerEntry, formatter: Formatter) -> TimelineEntry:
 
 
 def _delivery_entries(event: Delivery, destination: str) -> Iterator[TimelineEntry]:
-    yield TimelineEntry(event.created_at, "event", f"{event.event_type} queued for {destination}")
+    failure = f", and not delivered yet: {event.last_error}" if is_failing(event) else ""
+    yield TimelineEntry(event.created_at, "event", f"{event.event_type} queued for {destination}{failure}")
     if event.delivered_at is not None:
         yield TimelineEntry(event.delivered_at, "event", f"{event.event_type} delivered to {destination}")
     elif event.given_up_at is not None:

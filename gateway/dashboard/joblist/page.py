@@ -13,6 +13,7 @@ import falcon.asgi
 from domain.errors import RequestRejected
 from domain.job.states import JobState
 from domain.money.pricing import DEFAULT_TIER
+from domain.settings import Mode
 from gateway.dashboard.form_errors import InvalidFields
 from gateway.dashboard.frame import Page, redirect, single_param, text_params
 from gateway.dashboard.job_view import JOBS_PATH, job_views
@@ -45,15 +46,18 @@ class JobsPage(Page):
         search, after = text_params(req, PARAMETERS), decode_cursor(single_param(req, "cursor") or "")
 
         def load_forms(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-            return {"filters": search, "states": list(JobState), "upload": _upload_form({}, formatter)}
+            upload = _upload_form({}, self._dependencies.read_mode().mode, formatter)
+            return {"filters": search, "states": list(JobState), "upload": upload}
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-            jobs = list_jobs(job_filter(search, viewer, formatter), PAGE_SIZE + 1, after)
+            filters = job_filter(search, viewer, formatter)
+            jobs = list_jobs(filters, PAGE_SIZE + 1, after)
             return load_forms(viewer, formatter) | {
                 "jobs": job_views(jobs[:PAGE_SIZE], formatter, viewer.reach),
                 "more": encode_cursor(jobs[PAGE_SIZE - 1]) if len(jobs) > PAGE_SIZE else None,
                 "is_later": after is not None,
-                "whose": viewer.description,
+                "whose": viewer.describe_within(search["tenant"]),
+                "budget": filters.waits_for,
             }
 
         try:
@@ -97,18 +101,19 @@ class UploadPage(Page):
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             mode = self._dependencies.read_mode().mode
-            return {"upload": _upload_form(chosen, formatter), "mode": mode}
+            return {"upload": _upload_form(chosen, mode, formatter)}
 
         await self._render_page(req, resp, "joblist/upload.html", load, form_error=form_error)
 
 
-def _upload_form(chosen: Fields, formatter: Formatter) -> dict[str, Any]:
+def _upload_form(chosen: Fields, mode: Mode, formatter: Formatter) -> dict[str, Any]:
     page_prices = formatter.settings.prices_at(formatter.now).tiers
     return {
         "new_id": uuid4(),  # a form that is sent twice creates each job once
         "tiers": {tier: formatter.amount(price) for tier, price in page_prices.items()},
         "tier": chosen.get("tier", [DEFAULT_TIER])[0],
         "routing": chosen.get("routing", [formatter.settings.routing])[0],
+        "is_local": mode is Mode.LOCAL,
         "max_files": MAX_FILES,
     }
 
