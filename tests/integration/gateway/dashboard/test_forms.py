@@ -10,7 +10,6 @@ from models.money.budgets import set_budget
 from models.tables import Drift, Token
 from tests.browser.day import BERLIN, NOON
 from tests.support.dashboard_visitor import send_files
-from tests.support.money import add_attempt, create_job
 
 
 class Elements(HTMLParser):
@@ -62,8 +61,8 @@ def test_a_form_marks_every_wrong_field_and_keeps_its_text(site, path, valid, wr
 
 
 def test_an_explanation_and_its_cost_are_both_checked(site):
-    attempt = add_attempt(create_job(NOON), 1000, NOON, billed=2000)
-    drift = Drift.create(attempt=attempt, kind="over_price", priced=1000, billed=2000, at=NOON)
+    drifted(NOON, DriftKind.NEVER_REPORTED, 1, None)
+    drift = Drift.get()
     answer = site.log_in().send(f"drifts/{drift.drift_id}", explanation=" ", billed_credits="x")
     assert Elements(answer).wrong_fields() == ["explanation", "billed_credits"]
 
