@@ -74,6 +74,14 @@ def test_a_problem_has_the_width_of_its_row(visit):
     assert page.locator(".scroll").evaluate("table => table.scrollWidth <= table.clientWidth")
 
 
+def test_a_long_name_leaves_room_for_a_receiver(visit):
+    seed_activity()
+    page = visit.log_in()
+    page.goto(f"{visit.gateway.url}/dashboard/deliveries")
+    document, receiver = (page.locator(f"[data-label={name}]").first for name in ("Document", "Receiver"))
+    assert receiver.bounding_box()["width"] > document.bounding_box()["width"]
+
+
 def test_first_steps_give_way_to_the_first_job_without_a_reload(empty, visit):
     page = visit.log_in()
     expect(page.locator("#start")).to_be_visible()
