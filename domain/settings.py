@@ -184,9 +184,7 @@ class Settings(BaseModel):
     amqp_url: Annotated[SecretStr | None, BeforeValidator(parse_amqp_url)] = _setting("PARSEGATE_AMQP_URL", secret=True)
     """`amqp://user:password@host:port/vhost`. The vhost defaults to `parsegate`. Unset: in-process queues."""
     data_dir: Path = _setting("PARSEGATE_DATA_DIR", default=Path(DEFAULT_DATA_DIR))
-    """Directory for the embedded database, the store, the secret key and the admin token. If it is not set, a new
-    directory may not use an API key that another one has used.
-    """
+    """Directory for the embedded database, the store, the secret key and the admin token."""
     results_url: str | None = _setting("PARSEGATE_RESULTS_URL")
     """Where uploaded files and results are stored: a folder, `s3://bucket/prefix` or any other fsspec URL (see
     `docs/deploy.md`). Must be the same location for every process. Unset: `store` in the data directory.
@@ -290,8 +288,8 @@ class Settings(BaseModel):
     )
     """Dollars per credit. Unset: the list price of `PARSEGATE_PLAN`."""
     parse_limit: RateLimit = _setting("PARSEGATE_PARSE_LIMIT", default=(Rate(500, 10),))
-    """Rate limit for creating parse jobs, as COUNT/SECONDS. Combine windows with commas: `50/s,500/min`. `parsegate
-    limits set` overrides it until `parsegate limits set parse default`.
+    """Rate limit for creating parse jobs, as COUNT/SECONDS. Combine windows with commas: `50/s,500/min`.
+    `parsegate limits set` overrides it.
     """
     upload_limit: RateLimit = _setting("PARSEGATE_UPLOAD_LIMIT", default=(Rate(50, 1),))
     """Rate limit for file uploads to the provider."""
@@ -317,9 +315,8 @@ class Settings(BaseModel):
     100 pages (at least once), or its `processing_control.timeouts` if those allow more.
     """
     usage_wait_seconds: Seconds = _setting("PARSEGATE_USAGE_WAIT_SECONDS", default=86400)
-    """How long a job whose cost the provider has not reported keeps its reservation. It is then settled at the reserved
-    amount and marked as assumed, or at 0 if it failed before parsing (a protected, broken, unsupported or oversized
-    file).
+    """How long a job whose cost the provider has not reported keeps its reservation. Its cost is then assumed (see
+    `docs/spending.md`).
     """
     slow_call_seconds: Seconds = _setting("PARSEGATE_SLOW_CALL_SECONDS", default=20)
     """A provider call that takes longer counts as slow (an upload may take six times as long). When too many calls are
@@ -331,14 +328,12 @@ class Settings(BaseModel):
     """
     reuse_seconds: Annotated[int | None, Field(ge=0)] = _setting("PARSEGATE_REUSE_SECONDS")
     """How long after it was parsed a page is reused, at no cost, for the same bytes with the same options. `0` turns
-    reuse off. A request with `disable_cache` is always parsed again. Unset: as long as it is stored.
+    reuse off. Unset: as long as it is stored.
     """
     reuse_across_tenants: Annotated[bool, BeforeValidator(parse_switch)] = _setting(
         "PARSEGATE_REUSE_ACROSS_TENANTS", default=False
     )
-    """Whether one tenant's results are reused for another tenant. The provider's own 48-hour cache ignores tenants
-    either way, so a file that another tenant sent may cost nothing.
-    """
+    """Whether one tenant's results are reused for another tenant."""
     max_file_mb: Annotated[int, Field(ge=1, le=1_000_000)] = _setting("PARSEGATE_MAX_FILE_MB", default=512)
     """The maximum document size in megabytes."""
     storage_quotas: Annotated[StorageQuotas, BeforeValidator(parse_storage_quotas)] = _setting(

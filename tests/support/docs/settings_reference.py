@@ -28,10 +28,10 @@ effective settings, with secrets masked, and reports every unknown name.
 AFTER: Final = """
 ## One key, one ledger
 
-Each data directory has its own budgets, paid pages and record of what stays local. So a directory that Parsegate made by
-default stops before it first uses an API key that another one has used. Set `PARSEGATE_DATA_DIR` to that other directory
-to share its ledger, or to this one for a ledger of its own. Trials, local runs and `PARSEGATE_DATABASE_URL` are exempt.
-Sharing only the database would pay again, because the results are in the store.
+Each data directory has its own budgets, paid pages and record of what stays local. So a directory that Parsegate made
+by default stops before it first uses an API key that another one has used. Set `PARSEGATE_DATA_DIR` to that other
+directory to share its ledger, or to this one for a ledger of its own. Trials, local runs and `PARSEGATE_DATABASE_URL`
+are exempt. Sharing only the database would pay again, because the results are in the store.
 
 The directories are listed, without any key, in `~/.local/state/parsegate/data-directories`, or under `XDG_STATE_HOME`.
 After you rename a project's folder, its directory counts again only once it has run with the key.
@@ -39,8 +39,8 @@ Each has a `.gitignore`, because it holds secrets and documents.
 
 ## The home directory
 
-A leading `~`, `$HOME` or `${HOME}` means the home directory in `PARSEGATE_DATA_DIR`, `PARSEGATE_RESULTS_URL` and a SQLite
-URL, quoted or not. If `HOME` is empty or unset, the user's entry in the password database gives it.
+A leading `~`, `$HOME` or `${HOME}` means the home directory in `PARSEGATE_DATA_DIR`, `PARSEGATE_RESULTS_URL` and a
+SQLite URL, quoted or not. If `HOME` is empty or unset, the user's entry in the password database gives it.
 """
 UNSET: Final = " Unset: "
 """What begins the last sentence about a setting whose default is no value."""
