@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from functools import cache
 from typing import Any
 
 import falcon.asgi
@@ -18,7 +19,9 @@ from gateway.http.responses import JSON_HANDLER
 from gateway.http.uploads import MAX_FORM_OVERHEAD_BYTES
 from gateway.http.urls import PublicAddress
 from gateway.llamacloud.other_products import API_PATH, refuse_other_product
-from gateway.route_table import route_groups
+from gateway.resource import Resource
+from gateway.v1.money.page_counts import PageCounter
+from gateway.v1.routes import command_routes
 
 Event = dict[str, Any]
 Receive = Callable[[], Awaitable[Event]]
@@ -57,24 +60,24 @@ def _with_empty_first_chunk(receive: Receive) -> Receive:
 
 
 class LazyRouter(falcon.routing.CompiledRouter):
-    """Adds further routes while it has none for a path. `add_more` returns False once there are no more."""
+    """Calls `add_all` the first time that it has no route for a path."""
 
-    def __init__(self, add_more: Callable[[], bool]) -> None:
+    def __init__(self, add_all: Callable[[], None]) -> None:
         super().__init__()
-        self._add_more = add_more
+        self._add_all = cache(add_all)
 
     def find(self, uri: str, req: falcon.Request | None = None) -> Any:
-        found = super().find(uri, req)
-        while found is None and self._add_more():
-            found = super().find(uri, req)
-        return found
+        if (found := super().find(uri, req)) is not None:
+            return found
+        self._add_all()
+        return super().find(uri, req)
 
 
 def create_app(dependencies: Dependencies, *, is_lazy: bool = False) -> Asgi:
     """Build the application. It opens no connections and has no ASGI lifespan: serve it with ``lifespan="off"``.
 
     Args:
-        is_lazy: load each group of routes for its first request. That suits a server that lasts for one command.
+        is_lazy: load only the `command_routes` until another is requested, for a server that lasts for one command.
 
     Raises:
         BadSetting: an entry of `PARSEGATE_PRIVATE_HOSTS` is malformed.
@@ -89,21 +92,26 @@ def create_app(dependencies: Dependencies, *, is_lazy: bool = False) -> Asgi:
             dependencies.pool, dependencies.clock, dependencies.monotonic, settings.token_rate, sessions, max_form_bytes
         ),
     ]
-    groups = route_groups(dependencies)
 
-    def add_next_group() -> bool:
-        group = next(groups, {})
-        for template, resource in group.items():
+    def add_routes(table: dict[str, Resource]) -> None:
+        for template, resource in table.items():
             app.add_route(template, resource)
-        return bool(group)
 
-    router = LazyRouter(add_next_group) if is_lazy else falcon.routing.CompiledRouter()
+    def add_all_routes() -> None:
+        from gateway.route_table import routes  # noqa: PLC0415 - it takes longer to load than most commands run
+
+        add_routes(routes(dependencies))
+
+    router = LazyRouter(add_all_routes) if is_lazy else falcon.routing.CompiledRouter()
     app: falcon.asgi.App[Any, Any] = falcon.asgi.App(middleware=middleware, router=router)
     app.req_options.strip_url_path_trailing_slash = True
     app.resp_options.media_handlers[falcon.MEDIA_JSON] = JSON_HANDLER
     add_error_handlers(app, lambda job_id: dependencies.enqueue("refetch_result", job_id=job_id))
-    while not is_lazy and add_next_group():
-        pass
+    if is_lazy:
+        counting = PageCounter(dependencies.pool, settings.max_file_bytes, dependencies.parsers)
+        add_routes(command_routes(dependencies, counting))
+    else:
+        add_all_routes()
     app.add_sink(refuse_other_product, API_PATH)
     if settings.public_url is None:
         return EarlyRouting(app)

@@ -3,22 +3,22 @@
 from __future__ import annotations
 
 import inspect
-import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
 import pytest
-from falcon.routing import CompiledRouter
+from falcon.testing import TestClient
 
 from domain import errors
 from domain.settings import Mode, Settings
 from domain.wire import signatures
+from gateway.app import create_app
 from gateway.dependencies import Dependencies, host_now
 from gateway.http.problems import STATUS_BY_REASON, status_of
 from gateway.resource import Resource
-from gateway.route_table import route_groups, routes
+from gateway.route_table import routes
 from models.storage.store import Store
 from tests.support.gateway_harness import RecordingPublisher
 
@@ -109,12 +109,9 @@ def test_a_reason_may_have_a_status_of_its_own() -> None:
     assert status_of(errors.RequestRejected("empty", reason="file_empty")) == 422
 
 
-def test_an_earlier_group_takes_no_path_from_a_later_one(dependencies):
-    """A lazy server stops loading groups at the first that has a route for the path."""
-    router = CompiledRouter()
-    for group in route_groups(dependencies):
-        paths = [re.sub(r"{\w+:int.*?}", "1", template) for template in group]
-        paths = [re.sub(r"{.*?}", str(uuid4()), path) for path in paths]
-        assert [path for path in paths if router.find(path) is not None] == []
-        for template, resource in group.items():
-            router.add_route(template, resource, _asgi=True)
+@pytest.mark.parametrize("path", ["/v1/mode", "/openapi.json", "/dashboard/login", "/v1/tokens", "/nothing"])
+def test_a_lazy_server_answers_as_any_other(dependencies, path):
+    clients = (TestClient(create_app(dependencies, is_lazy=is_lazy)) for is_lazy in (True, False))
+    lazy, eager = (client.simulate_get(path).status_code for client in clients)
+    assert lazy == eager
+    assert (lazy == 404) == (path == "/nothing")
