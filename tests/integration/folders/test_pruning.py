@@ -225,6 +225,21 @@ def test_a_move_is_free_even_if_the_server_has_lost_the_result(history):
     assert moved.cost == moved.lines[0]["cost_usd"] == 0
 
 
+def test_a_paid_result_stays_while_its_moved_file_has_only_some_pages(history):
+    def prune(*flags):
+        return history.site.run("parse", "in", "-o", "out", "--prune", "--json", *flags)
+
+    history.write("in/a.pdf")
+    prune()
+    history.delete_at_server()
+    history.rename("in/a.pdf", "in/b.pdf")
+
+    assert statuses(prune("--pages", "1")) == {"in/b.pdf": "new", "in/a.pdf": "stale"}
+    whole = prune()
+    assert statuses(whole) == {"in/b.pdf": "changed", "in/a.pdf": "pruned"}
+    assert whole.cost == 0
+
+
 def test_a_result_stays_while_its_moved_file_is_deferred(site, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     start_spending(site)

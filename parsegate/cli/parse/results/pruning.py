@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -14,6 +15,7 @@ from parsegate.cli.parse.plan.planner import Version
 from parsegate.cli.parse.record.manifest import Entry, Manifest
 from parsegate.cli.parse.report.progress import Report, count
 from parsegate.cli.parse.results.file_names import FILES_SUFFIX, FORMATS
+from parsegate.cli.parse.results.paid_results import would_lose_pages
 from parsegate.cli.parse.results.stale import NamedFolders, Stale
 
 NO_FOLDER: Final = "warning   --prune removes nothing, because it applies only to folders that the command names."
@@ -60,6 +62,15 @@ def _is_empty_file(path: str) -> bool:
         return False
 
 
+def _can_replace(new: Entry, old: Entry) -> bool:
+    """Whether `new` has a result. To replace a paid one, it must be paid too, and not leave out pages."""
+    if not new.outputs:
+        return False
+    if not old.is_paid:
+        return True
+    return new.is_paid and not would_lose_pages(old, json.loads(new.selection or "{}"))
+
+
 class Pruner:
     """Deals with the stale results once the run's inputs have theirs.
 
@@ -86,7 +97,7 @@ class Pruner:
         self._unserved_contents = {versions[item].content: item for item in unserved if item in versions}
         self._unserved_labels = {item.label: item for item in unserved}
         self._unread_names = {item.filename: item for item in unserved if item not in versions}
-        self._successors: dict[tuple[str, bool], str | None] = {}
+        self._successors: dict[tuple[str, bool, str | None], str | None] = {}
 
     def run(self, results: Sequence[Stale], *, prune: bool) -> list[Leftover]:
         """Remove the results if `prune`, and say what was found. An entry that never had files is no result."""
@@ -122,7 +133,7 @@ class Pruner:
         )
         if moved is not None:
             return f"Its result stays until {moved.shown} has its own."
-        key = (entry.content, entry.is_paid)
+        key = (entry.content, entry.is_paid, entry.selection)
         if key not in self._successors:
             self._successors[key] = self._find_waiting_copy(entry, stale_names)
         if self._successors[key] is not None:
@@ -130,13 +141,12 @@ class Pruner:
         return None
 
     def _find_waiting_copy(self, entry: Entry, stale_names: Collection[str]) -> str | None:
-        """Return a file with the entry's content that lacks a result, or has a free one where the entry's is paid."""
+        """Return a file with the entry's content that has no result that can replace the entry's."""
         for other in self._manifest.by_content(entry.content):
             is_planned = self._dry_run and other.source in self._sources
             if other.is_kept or other.name in stale_names or is_planned:
                 continue
-            is_served = bool(other.outputs) and other.is_paid >= entry.is_paid
-            if not is_served and os.path.exists(other.source):
+            if not _can_replace(other, entry) and os.path.exists(other.source):
                 return other.source
         return None
 
