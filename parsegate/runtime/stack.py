@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import socket
 import sys
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -73,7 +73,6 @@ def running_up(
     is_idle: bool = False,
     is_offline: bool = False,
     command_mode: Mode | None = None,
-    background_jobs: Container[str] = (),
     before_work: Callable[[], None] = lambda: None,
 ) -> Iterator[RunningServer]:
     """Run the gateway, workers and scheduler in this process: embedded, unless RabbitMQ is configured.
@@ -85,7 +84,6 @@ def running_up(
             Other commands cannot join it until then. This is how a command runs its own server.
         is_offline: an embedded stack leaves the installation's mode as it is, and only local runs can join it.
         command_mode: the ``--mode`` of the command that runs an idle stack.
-        background_jobs: for an embedded stack's `Context`. The caller may fill it until `start_work`.
         before_work: called once the data is open, before any job runs.
 
     Raises:
@@ -122,7 +120,6 @@ def running_up(
                 _embedded(
                     settings,
                     listener,
-                    background_jobs,
                     guard,
                     is_simulated=provider is not None,
                     is_idle=is_idle,
@@ -198,7 +195,6 @@ def _migrate(settings: Settings) -> None:
 def _embedded(
     settings: Settings,
     listener: socket.socket,
-    background_jobs: Container[str],
     guard: StoreGuard,
     *,
     is_simulated: bool,
@@ -208,6 +204,7 @@ def _embedded(
     """Run on the in-process broker."""
     with contextlib.ExitStack() as stack:
         broker = EmbeddedBroker(middleware=[])
+        background_jobs: set[str] = set()
         context = replace(build_context(settings, broker, guard), background_jobs=background_jobs)
         stack.callback(close_context, context)
         if not keeps_mode:
@@ -243,6 +240,7 @@ def _embedded(
             work.close,
             apply_retention=partial(apply_retention, context),
             spared_documents=context.spared_documents,
+            background_jobs=background_jobs,
         )
 
 

@@ -40,7 +40,8 @@ class RunningServer:
     apply_retention: Callable[[], object] = lambda: None
     """Runs one batch of the scheduler's clean-up. The workers remove the files once they start."""
     spared_documents: set[UUID] = field(default_factory=set)
-    """See `Context`. The caller may fill it until `start_work`."""
+    background_jobs: set[str] = field(default_factory=set)
+    """For both sets, see `Context`. The caller may fill them until `start_work`."""
 
 
 @contextlib.contextmanager

@@ -203,8 +203,8 @@ class _Steps:
         _check_server(server, self.fields, dry_run=self.dry_run)
         self.inputs = self._without_local_files(self.inputs, server)
         self.read()
-        if server.own is not None and not self.dry_run:
-            server.own.begin_cleanup()
+        if not self.dry_run:
+            server.host.begin_cleanup()
         self.jobs = PageJobs(self.survey.sample, server, self.manifest, self.fields)
         return self.jobs.plan(self.inputs)
 

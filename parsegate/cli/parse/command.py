@@ -215,8 +215,8 @@ class _Steps:
         self.sample = check_fields(server.client, self.fields)
         local = self._find_local_inputs(server)
         # This comes after the search for tags, so that an expired document still keeps its file local.
-        if server.own is not None and self.inputs and not self.dry_run:
-            server.own.begin_cleanup()
+        if self.inputs and not self.dry_run:
+            server.host.begin_cleanup()
         if not server.is_trial and not self.dry_run:
             self._forget_simulated_jobs()
         jobs = self._jobs(server)
@@ -262,7 +262,7 @@ class _Steps:
                 set_aside(self.manifest, recorded)
         cost = run.carry_out(self._jobs(run.server), self.report)
         rate = read_rate(self.sample)
-        self.report.summary(rate.usd_per_credit, is_server_temporary=run.server.is_temporary, cost=cost)
+        self.report.summary(rate.usd_per_credit, is_server_temporary=run.server.host.is_temporary, cost=cost)
 
     def clean_up(self, run: PlannedRun, folders: NamedFolders, *, prune: bool) -> list[Leftover]:
         """Report or prune the stale results, and discard those that were set aside and are no longer needed."""

@@ -21,13 +21,17 @@ from parsegate.cli.parse.jobs.runner import Runner, Steps
 from parsegate.cli.parse.plan.planner import Plan
 from parsegate.cli.parse.record.manifest import Manifest, Origin
 from parsegate.cli.parse.report.progress import Cost, Report, count
-from parsegate.cli.parse.server.expired_documents import PRICE_MAY_RISE, find_needed_documents, has_expired
 from parsegate.cli.parse.server.full_disk import check_disks, naming_full_disks
-from parsegate.cli.parse.server.interface import Server, open_scratch_server, open_server
+from parsegate.cli.parse.server.interface import Server
 from parsegate.cli.parse.server.joined_server import PlanPrice, keep_to_own_budget
+from parsegate.cli.parse.server.opening import open_scratch_server, open_server
 from parsegate.cli.parse.server.records import Job
 from parsegate_client import ParsegateError
 
+PRICE_MAY_RISE: Final = (
+    "The price may rise: stored documents for these inputs are older than PARSEGATE_RETENTION_DAYS allows. "
+    "A real run deletes expired documents before it shows its quote."
+)
 CANCEL_LATER: Final = "The server sends them, unless you run 'parsegate jobs cancel --folder DIR' or '--unsent JOB_ID'."
 
 
@@ -71,13 +75,12 @@ def plan_run(
 
 def _protect_price(server: Server, plan: Plan, earlier: EarlierJobs, report: Report, *, dry_run: bool) -> None:
     """Keep the clean-up of the command's own server from the documents that the run needs. A dry run only warns."""
-    own = server.own
-    if own is None or own.settings.retention_days is None:
-        return
-    needed = find_needed_documents(own, plan, earlier.continued)
-    own.running.spared_documents.update(needed)
-    may_pay = server.origin != Origin.LOCAL_PARSER
-    if dry_run and may_pay and has_expired(needed, own.settings.retention_days):
+    contents = {task.fingerprints.content for task in plan.decisions}
+    contents.update(job.raw_sha256 for job in earlier.continued if job.raw_sha256)
+    # A URL has no hash, so its document is found by the recorded job.
+    job_ids = [task.job_id for task in plan.decisions if task.input.is_url and task.job_id]
+    has_expired = server.host.spare_documents(plan.keys, contents, job_ids)
+    if dry_run and has_expired and server.origin != Origin.LOCAL_PARSER:
         report.note(PRICE_MAY_RISE)
 
 
@@ -106,10 +109,9 @@ class PlannedRun:
 
     def start_work(self) -> None:
         """Start the workers of the command's own server. This may replace `server`."""
-        if self.server.own is not None and self.server.own.must_stay_idle():
+        if self.server.host.must_stay_idle():
             self._move_to_scratch_server()
-        if self.server.own is not None:
-            self.server.own.start_work(self.earlier.background)
+        self.server.host.start_work(self.earlier.background)
 
     def carry_out(self, steps: Steps, report: Report) -> Cost:
         """Run the tasks and wait for their bills. Return the cost, and say what it leaves out or did not expect."""
@@ -127,8 +129,7 @@ class PlannedRun:
 
     def cancel_unsent_jobs(self, manifest: Manifest) -> str:
         """Stop the run, and cancel its unsent jobs. Return the sentences that say what became of them."""
-        if self.server.own is not None:
-            self.server.own.running.stop_work()
+        self.server.host.stop_work()
         if self._runner is not None:
             self._runner.wait_for_steps()
         if self.server.is_scratch:
@@ -148,8 +149,7 @@ class PlannedRun:
 
     def note_jobs_left_waiting(self) -> None:
         """Say what becomes of the run's jobs that its own server has not sent."""
-        own = self.server.own
-        if own is None or not own.is_working or not self.server.has_key:
+        if not self.server.host.is_working or not self.server.has_key:
             return
         own_ids = {task.job_id for task in self.plan.decisions}
         unsent = (job for job in unfinished_jobs(self.server.client) if job.state in UNSENT)
@@ -176,7 +176,7 @@ class PlannedRun:
         own_ids = {task.job_id for task in self.plan.decisions}
         saving = (job for job in jobs if job.job_id in own_ids and job.has_ended and job.settled)
         saved = sum(from_credits(str(job.saved_credits)) for job in saving)
-        if not self.server.is_temporary:
+        if not self.server.host.is_temporary:
             deferred = _paid(job for job in jobs if job.state == JobState.DEFERRED)
             self.costs = {job.job_id: _paid([job]) for job in jobs if job.state != JobState.DEFERRED}
             return Cost(sum(self.costs.values()), deferred, saved)

@@ -14,7 +14,6 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from decimal import Decimal
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 import structlog
@@ -36,9 +35,10 @@ from models.tables import Attempt, Job
 from parsegate.cli import cli
 from parsegate.cli.parse.jobs import runner
 from parsegate.cli.parse.record.manifest import Manifest
-from parsegate.cli.parse.server import interface, own_server
+from parsegate.cli.parse.server import opening, own_server
 from parsegate.cli.savings import readers
 from parsegate.runtime import stack as runtime
+from parsegate.runtime.supervisor import RunningServer
 from parsegate_client import Client
 from tests.support.database import state_of
 from tests.support.gateway_harness import RecordingPublisher, running_gateway
@@ -233,7 +233,7 @@ class Site:
         with pytest.MonkeyPatch.context() as patch:
             self._watch(patch, outcome, kill_at)
             patch.setattr(runtime, "running_up", self._running_up)
-            patch.setattr(interface, "configure_logs", lambda _: None)
+            patch.setattr(opening, "configure_logs", lambda _: None)
             done = CliRunner().invoke(cli, arguments, env=self.connect(routing))
             for thread in threading.enumerate():
                 if thread.name == "parse":
@@ -258,7 +258,7 @@ class Site:
             before_work()
             if not is_idle:
                 self.finish_jobs()
-            yield SimpleNamespace(start_work=self.finish_jobs, stop_work=lambda: None)
+            yield RunningServer(self.gateway.url, (), start_work=self.finish_jobs)
 
     @contextmanager
     def _scratch_data(self, data_dir):

@@ -5,7 +5,6 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
-from types import SimpleNamespace
 from uuid import uuid4
 
 import httpx
@@ -20,6 +19,7 @@ from models.admin.tokens import TokenScope
 from models.ratelimit.breakers import list_breakers
 from models.service_tables import Setting
 from parsegate.cli.parse.jobs import runner
+from parsegate.runtime.supervisor import RunningServer
 from parsegate_client import Client
 from parsegate_client import ParsegateError as ClientError
 from tests.integration.folders.site import Site, running_site
@@ -199,7 +199,7 @@ class Installation(Site):
             self._configure(process, process)
             if not is_offline:
                 store_configured_mode(self.world.services)
-            yield SimpleNamespace(start_work=self.world.drain, stop_work=lambda: None)
+            yield RunningServer(self.gateway.url, (), start_work=self.world.drain)
 
 
 @contextmanager

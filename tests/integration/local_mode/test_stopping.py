@@ -176,7 +176,7 @@ def test_a_run_goes_on_if_its_server_stops_right_after_a_submission(site, conten
         return send(transport, request)
 
     monkeypatch.setattr(httpx.HTTPTransport, "handle_request", refuse_to_describe_a_job)
-    monkeypatch.setattr("parsegate.cli.parse.server.interface.MAX_RETRIES", 0)
+    monkeypatch.setattr("parsegate.cli.parse.server.opening.MAX_RETRIES", 0)
     with before_submission(2, lambda: refusals.append(httpx.ConnectError("refused"))):
         outcome = site.parse(*flags)
 

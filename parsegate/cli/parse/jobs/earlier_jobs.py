@@ -11,14 +11,11 @@ import os
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from datetime import timedelta
 from typing import Final
 
 from domain.job.callers import Caller
 from domain.job.states import UNSENT, JobState
 from domain.settings import Mode
-from models.db.database import server_now
-from models.money.assumed_bills import find_assumable_bills
 from parsegate.cli.parse.decisions.actions import Action, Decision
 from parsegate.cli.parse.inputs.excluded_files import Excluded
 from parsegate.cli.parse.jobs import cancelling
@@ -33,8 +30,6 @@ from parsegate_client import APIError, NotFound
 
 SAMPLE_JOBS: Final = 100
 """A shared server may have very many jobs. A run that can withdraw none only needs to know whether there are any."""
-SEARCH_MARGIN: Final = timedelta(minutes=15)
-"""A job in doubt gets older between the price and the search for it, for example while the provider is down."""
 
 
 class EarlierJobs:
@@ -56,10 +51,11 @@ class EarlierJobs:
         self.left_out: list[Job] = []
         self.background: list[Job] = []
         self._server = server
+        self._host = server.host
         self._report = report
         self._dry_run = dry_run
         self._excluded = Excluded(excluded)
-        needs_all = server.is_temporary or excluded or manifest.may_have_unfinished_jobs()
+        needs_all = server.host.is_temporary or excluded or manifest.may_have_unfinished_jobs()
         self._jobs = cancelling.unfinished_jobs(server.client, None if needs_all else SAMPLE_JOBS)
         self._entries = cancelling.entries_by_job(manifest, self._jobs)
         self.resubmitted: set[Job] = set()
@@ -94,7 +90,7 @@ class EarlierJobs:
                 withdrawals.append(withdrawal)
             elif self._is_free(job):
                 self.background.append(job)
-            elif is_unwanted or self._server.is_temporary:
+            elif is_unwanted or self._host.is_temporary:
                 unplanned.append(job)
                 self._continue(job)
             else:
@@ -107,16 +103,7 @@ class EarlierJobs:
     def prices(self) -> Sequence[JobPrice | None]:
         """Price the continued jobs that go to the provider, apart from those whose file is in the quote."""
         billable = [job for job in self.continued if not self._is_free(job) and not self._is_in_quote(job)]
-        if self._server.own is None:
-            return [job.price for job in billable]
-        prices = {job.job_id: job.price for job in self._server.own.with_estimates(billable)}
-        assumable = find_assumable_bills(server_now() + SEARCH_MARGIN)
-        for job in self.continued:
-            if assumed := assumable.get(job.job_id):
-                # The pages may be priced with a file or a duplicate, but the first bill is this job's own.
-                price = prices.get(job.job_id) or JobPrice(0, is_upper_bound=True)
-                prices[job.job_id] = JobPrice(price.amount + assumed, price.is_upper_bound, assumed)
-        return list(prices.values())
+        return self._host.prices(billable, self.continued)
 
     def _forget_finished_requests(self, manifest: Manifest) -> None:
         unfinished = {job.request_id for job in self._jobs}
@@ -126,9 +113,7 @@ class EarlierJobs:
 
     def _find_resubmitted(self, plan: Plan) -> set[Job]:
         """Return the jobs that the plan brings back by submitting the same request."""
-        if self._server.own is None:
-            return set()
-        document_ids = self._server.own.document_ids(plan.keys)
+        document_ids = self._host.document_ids(plan.keys)
         return {job for job in self._jobs if job.document_id in document_ids}
 
     def _find_collected(self, plan: Plan) -> set[Job]:
@@ -149,14 +134,14 @@ class EarlierJobs:
 
     def _continue(self, job: Job) -> None:
         """Have the run wait for a job, unless its own server lacks the API key to finish it."""
-        lacks_key = self._server.is_temporary and not self._server.has_key
+        lacks_key = self._host.is_temporary and not self._server.has_key
         if self._is_free(job) or not lacks_key:
             self.continued.append(job)
 
     def _is_unwanted(self, job: Job, plan: Plan) -> bool:
         """Whether a job that the plan does not collect is this run's to withdraw."""
         # A run without inputs starts no work, so even its own server sends nothing.
-        starts_own_server = self._server.is_temporary and bool(plan.named)
+        starts_own_server = self._host.is_temporary and bool(plan.named)
         entries = self._entries.get(job)
         if entries is None:
             return starts_own_server and self._is_of_any_command(job)
@@ -167,10 +152,7 @@ class EarlierJobs:
 
     def _is_of_any_command(self, job: Job) -> bool:
         """Whether only commands of the run's tenant asked for a job, and the run's own server would send it."""
-        own = self._server.own
-        if own is None or not self._server.has_key:
-            return False
-        return job.tenant == own.bearer.tenant and job.is_only_for_commands
+        return self._server.has_key and self._host.is_commands_job(job)
 
     def _is_dropped(self, entry: Entry, plan: Plan) -> bool:
         """Whether the run names an entry's input, excludes it or no longer finds it."""
@@ -187,7 +169,7 @@ class EarlierJobs:
             # On a running server, another caller may have joined while the plan was made.
             return self._cancel_unless_needed(self._server.job(job.job_id))
         except APIError as error:
-            if self._server.is_temporary:
+            if self._host.is_temporary:
                 raise  # The server must not start with this job.
             if isinstance(error, NotFound) or error.code == "document_deleted":
                 return Withdrawal(replace(job, uploaded=False), paid_pages=0, may_be_billed=False)
@@ -208,9 +190,7 @@ class EarlierJobs:
         is_local = job.is_local_only or job.is_non_document or mode is Mode.LOCAL
         if job.state in UNSENT:
             return is_local
-        if self._server.own is not None:
-            return job.job_id in self._server.own.stopped_local_parses
-        return is_local and job.state is JobState.INGESTING
+        return self._host.is_parsing_locally(job, is_local_now=is_local)
 
     def _report_withdrawals(self, withdrawals: Sequence[Withdrawal]) -> None:
         if not withdrawals:

@@ -143,7 +143,7 @@ class LocalOnly:
 
     def _users(self, server: Server) -> set[str | None]:
         """Whose documents get the tag. The command's own server would continue every user's unfinished jobs."""
-        unfinished = server.client.jobs(state=UNFINISHED_STATES) if server.is_temporary else ()
+        unfinished = server.client.jobs(state=UNFINISHED_STATES) if server.host.is_temporary else ()
         return {self._user_id, *(job.raw["user_id"] for job in unfinished)}
 
     def summarize(self, server: Server) -> None:
@@ -238,7 +238,7 @@ def _describe_own_deletion(job_ids: Sequence[str], server: Server) -> str:
     command = f"parsegate jobs delete {' '.join(job_ids[:MAX_NAMED_JOBS])}"
     rest = len(job_ids) - MAX_NAMED_JOBS
     more = f" and {rest:,} more, which the next run names" if rest > 0 else ""
-    start = "start 'parsegate up' and " if server.is_temporary else ""
+    start = "start 'parsegate up' and " if server.host.is_temporary else ""
     return f"{start}delete the documents that have the tag ('{command}'{more})"
 
 

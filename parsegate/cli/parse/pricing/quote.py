@@ -159,9 +159,9 @@ def _local_lines(tasks: Sequence[Task]) -> Iterator[str]:
 
 def _too_large_for_server(server: Server, tasks: Sequence[Task]) -> dict[Input, str]:
     """Return a sentence for each file that the server does not accept. Only the limit of the command's own is known."""
-    if server.own is None:
+    max_bytes = server.host.max_file_bytes
+    if max_bytes is None:
         return {}
-    max_bytes = server.own.settings.max_file_bytes
     too_large = [task.input for task in tasks if _file_size(task) > max_bytes]
     return {item: f"The file will be refused. {describe_too_large(item, max_bytes)}" for item in too_large}
 

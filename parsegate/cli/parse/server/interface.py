@@ -1,47 +1,72 @@
-"""Finds the server to parse with, or runs one for the duration of the command."""
+"""What a run can ask of its server, whichever process runs that."""
 
 from __future__ import annotations
 
-import contextlib
-import fcntl
-import itertools
-import logging
 import os
-import tempfile
-import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from functools import partial
-from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TextIO
-from urllib.parse import urlsplit
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
 
-from domain.config.sources import LOCK_FILE, USERS_LOCK_FILE, redact_url
-from domain.errors import BadSetting, StoreUnavailable
 from domain.ids import NO_USER
 from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.states import FINAL, JobState
-from domain.settings import Mode, Settings
-from domain.telemetry.logs import configure_logs
-from models.storage.data_directory import create_data_dir
-from parsegate.cli.connection import LOOPBACK_HOSTS, UPLOAD_TIMEOUT_S, connect, uses_server_of_data_dir
-from parsegate.cli.loading import loading_modules
-from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, describe_unshared_choice, post_in_batches, read_status
+from domain.settings import Mode
+from parsegate.cli.local_mode import CommandMode, post_in_batches
 from parsegate.cli.parse.record.manifest import Origin
-from parsegate.cli.parse.server.records import Job
-from parsegate.runtime.data_folder import OFFLINE_MARK, is_locked, read_line, wait_for_lock
+from parsegate.cli.parse.server.records import Job, JobPrice
 from parsegate_client import APIError, Client
 
-if TYPE_CHECKING:
-    from parsegate.cli.parse.server.own_server import OwnServer
-
 UNFINISHED_STATES: Final = ",".join(state.value for state in JobState if state not in FINAL)
-START_POLL_S: Final = 0.1
-MAX_RETRIES: Final = 6
-"""Enough for a long run to outlast a restart of the server."""
 _GONE: Final = (404, 410)
-Note = Callable[[str], None]
-Start = Callable[[], contextlib.AbstractContextManager["OwnServer"]]
+
+
+class Host:
+    """The process that runs a server. This one is another process, which a run neither controls nor looks into.
+
+    `OwnServer` is the command's own process.
+
+    Attributes:
+        is_temporary: it stops when this command ends.
+        is_working: this command has started its workers.
+        max_file_bytes: the size of the largest file that it accepts, if that is known.
+    """
+
+    is_temporary = False
+    is_working = False
+    max_file_bytes: int | None = None
+
+    def begin_cleanup(self) -> None:
+        """Run the clean-up's first batch now, so that the plan does not count on the results that it deletes."""
+
+    def spare_documents(self, keys: Collection[str], contents: Collection[str], job_ids: Collection[str]) -> bool:
+        """Keep the clean-up from the documents with these keys, contents or jobs. Return whether one has expired."""
+        return False
+
+    def must_stay_idle(self) -> bool:
+        """Whether it lacks the API key for a job, a bill or a deletion that is waiting for the provider."""
+        return False
+
+    def start_work(self, background: Sequence[Job]) -> None:
+        """Start the workers. The `background` jobs go on too, but leave the others a parser."""
+
+    def stop_work(self) -> None:
+        """Stop the workers. The server still answers requests."""
+
+    def document_ids(self, keys: Collection[str]) -> set[str]:
+        """Return the ids of the documents that this command's idempotency keys are known to stand for."""
+        return set()
+
+    def is_commands_job(self, job: Job) -> bool:
+        """Whether only commands of the run's tenant asked for a job, and it waits for this command to start work."""
+        return False
+
+    def is_parsing_locally(self, job: Job, *, is_local_now: bool) -> bool:
+        """Whether the local parser has begun a job, and so finishes it."""
+        return is_local_now and job.state == JobState.INGESTING
+
+    def prices(self, billable: Sequence[Job], continued: Sequence[Job]) -> list[JobPrice | None]:
+        """Price the `billable` ones of the unfinished jobs that a run continues."""
+        return [job.price for job in billable]
 
 
 @dataclass(frozen=True)
@@ -59,7 +84,7 @@ class Server:
         active_mode: for the jobs that have none of their own.
         mode: that of this command's submissions.
         has_key: its gateway has an API key. Another server's workers may have one even if it has none.
-        own: set if this command runs it.
+        host: the process that runs it.
         is_joined: another process runs it on this command's data folder.
     """
 
@@ -75,13 +100,8 @@ class Server:
     active_mode: Mode = Mode.REAL
     mode: CommandMode = field(default_factory=CommandMode)
     has_key: bool = True
-    own: OwnServer | None = None
+    host: Host = field(default_factory=Host)
     is_joined: bool = False
-
-    @property
-    def is_temporary(self) -> bool:
-        """Whether it stops when this command ends."""
-        return self.own is not None
 
     def job(self, job_id: str | None) -> Job:
         return Job.from_json(self.client.request("GET", f"/v1/documents/{job_id}").json())
@@ -127,167 +147,6 @@ class Server:
         return name != self.name and ("://" in name or os.path.isdir(name))
 
 
-@contextlib.contextmanager
-def open_server(
-    settings: Settings, *, simulator: bool, mode: Mode | None, note: Note, upload_local: bool = False
-) -> Iterator[Server]:
-    """Use the configured server, or the one that runs on the data folder, or else start an idle one there.
-
-    A configured server is never replaced, because a second ledger could pay for the same documents again.
-
-    Args:
-        mode: the mode that the caller wants for its jobs. For the local parser, a started server calls no provider.
-
-    Raises:
-        BadSetting: a setting is missing, the server is too old, or it cannot do what a flag asks for.
-        parsegate_client.ParsegateError: the server is unreachable or rejects the token.
-    """
-    if simulator:
-        settings = settings.for_simulator()
-    override = settings.local_override if mode is None else None
-    if override is not None:
-        note(f"{override.cause}, so this run is local.")
-    with contextlib.ExitStack() as stack:
-        name = str(settings.data_dir.resolve())
-        own = None
-        if settings.client_url is not None:
-            name = redact_url(settings.client_url)
-        elif settings.client_token is None and settings.amqp_url is None:
-            create_data_dir(settings)
-            # Like --mode local, an override leaves the installation's mode and its paid work alone.
-            own_mode = mode if override is None else Mode.LOCAL
-            start = partial(_embedded_stack, settings, simulator=simulator, note=note, mode=own_mode)
-            own = stack.enter_context(_local_server(settings.data_dir, start, note, own_mode))
-        client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
-        status = read_status(client)
-        command_mode = CommandMode.of(mode, settings, status, upload_local=upload_local)
-        if command_mode.overrides_server and override is None:
-            note(STAYS_LOCAL)
-        if (warning := describe_unshared_choice(command_mode, settings, status)) is not None:
-            note(warning)
-        provider_origin, parser = _describe_provider(status)
-        origin = provider_origin
-        if command_mode.is_local:
-            origin = Origin.LOCAL_PARSER
-            parser = _describe_local_parser(command_mode)
-        if simulator and origin > Origin.SIMULATOR:
-            raise BadSetting(
-                f"--simulator was given, but the server for {name} sends documents to {parser}. "
-                "Stop that server, leave out --simulator, or set another PARSEGATE_DATA_DIR and no PARSEGATE_URL."
-            )
-        is_trial = status["simulator"]
-        yield Server(
-            client,
-            trial_name(name) if is_trial else name,
-            origin=origin,
-            parser=parser,
-            provider_origin=provider_origin,
-            is_trial=is_trial,
-            verifies_pages=own is not None and settings.verify_pages,
-            local_version=status["local_version"],
-            active_mode=Mode(status["mode"]),
-            mode=command_mode,
-            has_key=status["provider"] is not None,
-            own=own,
-            is_joined=own is None and uses_server_of_data_dir(settings),
-        )
-
-
 def trial_name(name: str) -> str:
     """Return the name of a server's trial data, given that of its live data."""
     return f"{name} (trial)"
-
-
-@contextlib.contextmanager
-def open_scratch_server(settings: Settings, note: Note) -> Iterator[Server]:
-    """Start an idle server for the local parser, whose data is deleted when this command ends."""
-    with tempfile.TemporaryDirectory(prefix="parsegate-local-") as folder:
-        settings = settings.model_copy(update={"data_dir": Path(folder), "database_url": None, "results_url": None})
-        with open_server(settings, simulator=False, mode=Mode.LOCAL, note=note) as server:
-            yield replace(server, is_scratch=True)
-
-
-def _describe_local_parser(mode: CommandMode) -> str:
-    if mode.is_local_by_choice:
-        return "the local parser, at no cost"
-    return "the local parser, at no cost (local mode). Set LLAMA_CLOUD_API_KEY to use LlamaParse"
-
-
-def _describe_provider(status: Mapping[str, Any]) -> tuple[Origin, str]:
-    if status["simulator"]:
-        return Origin.SIMULATOR, "the simulator, so nothing is charged"
-    # A gateway may have no API key, and then does not know its workers' provider.
-    provider = status["provider"] or "LlamaParse"
-    return Origin.LOOPBACK_PROVIDER if urlsplit(provider).hostname in LOOPBACK_HOSTS else Origin.PROVIDER, provider
-
-
-@contextlib.contextmanager
-def _local_server(folder: Path, start: Start, note: Note, mode: Mode | None) -> Iterator[OwnServer | None]:
-    """Make sure that a server runs on the data folder. Yield it if this process runs it."""
-    with contextlib.ExitStack() as stack:
-        try:
-            users = stack.enter_context((folder / USERS_LOCK_FILE).open("a"))
-        except OSError as error:
-            raise StoreUnavailable(f"Cannot use the data directory {folder}: {error.strerror}.") from error
-        own = _start_unless_running(stack, folder, users, start, note, mode)
-        yield own
-        if own is not None and own.is_working:
-            wait_for_lock(users, lambda: note("Waiting for another 'parsegate parse' that uses this one's server."))
-
-
-def _start_unless_running(
-    stack: contextlib.ExitStack, folder: Path, users: TextIO, start: Start, note: Note, mode: Mode | None
-) -> OwnServer | None:
-    """Wait while another command prices its run, or while its server lacks the API key that this run may need."""
-    for polls in itertools.count():
-        fcntl.flock(users, fcntl.LOCK_SH)
-        if not is_locked(folder):
-            try:
-                return stack.enter_context(start())
-            except StoreUnavailable:
-                if not is_locked(folder):  # otherwise another process started first
-                    raise
-        # The lock file gets the URL once the server is ready. The URL file may be left from an earlier one.
-        url = read_line(folder / LOCK_FILE)
-        if url and (mode is Mode.LOCAL or not url.endswith(OFFLINE_MARK)):
-            break
-        fcntl.flock(users, fcntl.LOCK_UN)  # Otherwise that server would stay for this command.
-        if polls == 0:
-            note(f"Waiting for another Parsegate process that uses {folder}.")
-        time.sleep(START_POLL_S)
-    return None
-
-
-@contextlib.contextmanager
-def _embedded_stack(settings: Settings, *, simulator: bool, note: Note, mode: Mode | None) -> Iterator[OwnServer]:
-    with loading_modules():
-        from models.db.startup import check_startup_settings
-        from parsegate.cli.parse.server.own_server import OwnServer
-        from parsegate.runtime.stack import running_up
-
-    configure_logs(logging.INFO if os.environ.get("PARSEGATE_DEBUG") else logging.CRITICAL)
-    # The public URL does not lead to this short-lived port, so poll instead of waiting for webhooks.
-    settings = settings.model_copy(update={"public_url": None})
-    is_offline = mode is Mode.LOCAL and not simulator
-    if is_offline:
-        settings = settings.model_copy(update={"api_key": None, "mode": Mode.LOCAL})
-    elif mode is not None and not simulator:
-        check_startup_settings(settings.model_copy(update={"mode": mode}))
-
-    provider = None
-    if simulator:
-        from parsegate.runtime.simulator import running_simulator
-
-        provider = running_simulator
-    background_jobs: set[str] = set()
-    with running_up(
-        settings,
-        "127.0.0.1",
-        0,
-        provider,
-        is_idle=True,
-        is_offline=is_offline,
-        command_mode=mode,
-        background_jobs=background_jobs,
-    ) as running:
-        yield OwnServer(settings, running, note, is_offline, background_jobs)

@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from contextlib import closing
 from dataclasses import asdict, dataclass, replace
+from datetime import timedelta
 from functools import cached_property, partial
+from typing import Final
+from uuid import UUID
 
 from peewee import chunked
 
@@ -22,42 +25,61 @@ from models.admin.tokens import Bearer, find_bearer
 from models.db.database import reading, server_now
 from models.db.startup import store_url
 from models.jobs.local_kinds import count_for_job
-from models.jobs.local_only import IDS_PER_QUERY, is_local_only
-from models.storage.erasures import has_pending_removals
+from models.jobs.local_only import IDS_PER_QUERY, find_by_content, is_local_only
+from models.money.assumed_bills import find_assumable_bills
+from models.storage.erasures import find_expired, has_pending_removals
 from models.storage.store import Store
 from models.tables import Attempt, Document, Job
 from parsegate.cli.parse.server import records
+from parsegate.cli.parse.server.interface import Host
+from parsegate.cli.parse.server.records import JobPrice
 from parsegate.runtime.data_folder import read_line
 from parsegate.runtime.local_work import describe_leaving_work
 from parsegate.runtime.supervisor import RunningServer
 from parsegate_local.file_types.non_documents import detect_non_document
 from parsegate_local.pool import ParserPool
 
+SEARCH_MARGIN: Final = timedelta(minutes=15)
+"""A job in doubt gets older between the price and the search for it, for example while the provider is down."""
+
 
 @dataclass
-class OwnServer:
+class OwnServer(Host):
     """Starts idle, and no other command can join it until `start_work`. Its database is open in this process.
 
-    One that `is_offline` was started for ``--mode local``, without the API key. Its workers read `background_jobs`.
+    One that `is_offline` was started for ``--mode local``, without the API key.
     """
 
     settings: Settings
     running: RunningServer
     note: Callable[[str], None]
     is_offline: bool
-    background_jobs: set[str]
-    is_working: bool = False
     has_begun_cleanup: bool = False
+    is_temporary = True
+
+    def __post_init__(self) -> None:
+        self.max_file_bytes = self.settings.max_file_bytes
 
     def begin_cleanup(self) -> None:
-        """Run the clean-up's first batch now, so that the plan does not count on the results that it deletes."""
         if self.settings.retention_days is None or self.must_stay_idle():
             return
         self.running.apply_retention()
         self.has_begun_cleanup = True
 
+    def spare_documents(self, keys: Collection[str], contents: Collection[str], job_ids: Collection[str]) -> bool:
+        if self.settings.retention_days is None:
+            return False
+        needed = {UUID(document_id) for document_id in self.document_ids(keys)}
+        for hashes in chunked(contents, IDS_PER_QUERY):
+            needed.update(job.document_id for job in find_by_content(hashes, self.bearer.reach))
+        for some in chunked(job_ids, IDS_PER_QUERY):
+            with reading():
+                needed.update(row.document_id for row in Job.select().where(Job.job_id.in_(some)))
+        self.running.spared_documents.update(needed)
+        cutoff = server_now() - timedelta(days=self.settings.retention_days)
+        return not needed.isdisjoint(find_expired(cutoff, limit=None))
+
     def must_stay_idle(self) -> bool:
-        """Whether it lacks the API key for a job, a bill or a deletion that is waiting for the provider."""
         if not self.is_offline:
             return False
         if self.has_begun_cleanup:
@@ -71,12 +93,14 @@ class OwnServer:
             )
 
     def start_work(self, background: Sequence[records.Job]) -> None:
-        """Start the workers. The `background` jobs go on too, but leave the others a parser."""
-        self.background_jobs.update(job.job_id for job in background)
+        self.running.background_jobs.update(job.job_id for job in background)
         if (warning := describe_leaving_work(self.settings)) is not None:
             self.note(warning)
         self.running.start_work()
         self.is_working = True
+
+    def stop_work(self) -> None:
+        self.running.stop_work()
 
     @cached_property
     def bearer(self) -> Bearer:
@@ -86,7 +110,7 @@ class OwnServer:
         return bearer
 
     @cached_property
-    def stopped_local_parses(self) -> set[str]:
+    def _stopped_local_parses(self) -> set[str]:
         """The ids of the jobs that the local parser had begun. It finishes them, whatever the mode is now."""
         is_local = (Attempt.state == AttemptState.OPEN) & (Attempt.provenance == Provenance.STAND_IN)
         query = Job.select(Job.job_id).join(Attempt).where(Job.state == JobState.INGESTING, is_local)
@@ -94,10 +118,25 @@ class OwnServer:
             return {str(row.job_id) for row in query}
 
     def document_ids(self, keys: Collection[str]) -> set[str]:
-        """Return the ids of the documents that this command's idempotency keys stand for."""
         return {str(id_for_key(self.bearer.token_id, key)) for key in keys}
 
-    def with_estimates(self, jobs: Sequence[records.Job]) -> list[records.Job]:
+    def is_commands_job(self, job: records.Job) -> bool:
+        return job.tenant == self.bearer.tenant and job.is_only_for_commands
+
+    def is_parsing_locally(self, job: records.Job, *, is_local_now: bool) -> bool:
+        return job.job_id in self._stopped_local_parses
+
+    def prices(self, billable: Sequence[records.Job], continued: Sequence[records.Job]) -> list[JobPrice | None]:
+        prices = {job.job_id: job.price for job in self._with_estimates(billable)}
+        assumable = find_assumable_bills(server_now() + SEARCH_MARGIN)
+        for job in continued:
+            if assumed := assumable.get(job.job_id):
+                # The pages may be priced with a file or a duplicate, but the first bill is this job's own.
+                price = prices.get(job.job_id) or JobPrice(0, is_upper_bound=True)
+                prices[job.job_id] = JobPrice(price.amount + assumed, price.is_upper_bound, assumed)
+        return list(prices.values())
+
+    def _with_estimates(self, jobs: Sequence[records.Job]) -> list[records.Job]:
         """Count the pages that no worker has counted yet, and keep one of the jobs that need the same pages."""
         by_id = {job.job_id: job for job in jobs}
         distinct: dict[object, Job] = {}
