@@ -87,6 +87,20 @@ class Job(Record):
     updated_at: datetime | None = field(default=None, repr=False)
     finished_at: datetime | None = field(default=None, repr=False)
     parsed_at: datetime | None = field(default=None, repr=False)
+    due_at: datetime | None = field(default=None, repr=False)
+    kept_until: datetime | None = field(default=None, repr=False)
+    correlation_id: str = field(default="", repr=False)
+    requested_by: str | None = field(default=None, repr=False)
+    joined_by: str | None = field(default=None, repr=False)
+    mode: str | None = field(default=None, repr=False)
+    documents_only: bool = field(default=False, repr=False)
+    raw_sha256: str | None = field(default=None, repr=False)
+    raw_bytes: int | None = field(default=None, repr=False)
+    uploaded: bool = field(default=False, repr=False)
+    pages_guessed: bool = field(default=False, repr=False)
+    settled: bool = field(default=True, repr=False)
+    local_version: int | None = field(default=None, repr=False)
+    is_outdated: bool = field(default=False, repr=False)
 
     @property
     def finished(self) -> bool:

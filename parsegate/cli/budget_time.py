@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from typing import Final
 from zoneinfo import ZoneInfo
 
@@ -13,9 +14,9 @@ from domain.settings import read_settings
 _KEY: Final = f"{__name__}.zone"
 
 
-def format_budget_time(text: str) -> str:
-    """Format a time from an API response."""
-    return format_local(parse_utc(text), budget_zone())
+def format_budget_time(time: str | datetime) -> str:
+    """Format a time from an API response, or from one of the client's records."""
+    return format_local(parse_utc(time) if isinstance(time, str) else time, budget_zone())
 
 
 def budget_zone() -> ZoneInfo:

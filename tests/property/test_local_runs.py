@@ -24,7 +24,7 @@ SOURCES = [
 GAPS = [
     {},
     {"truncated": True, "remaining_pages": "5-8", "warnings": ("Truncated.",)},
-    {"has_failed_pages": True, "warnings": ("Page 2 failed.",)},
+    {"failed_pages": [2], "warnings": ("Page 2 failed.",)},
 ]
 
 
@@ -34,13 +34,17 @@ def flags(random, *names, chance=0.5):
 
 def some_job(random, job_id):
     state = random.choice(STATES)
-    fields = flags(random, "is_local_only", "is_routed", "split", "pages_guessed", chance=0.3)
+    fields = flags(random, "split", "pages_guessed", chance=0.3)
+    fields["tags"] = ["local-only"] if random.random() < 0.3 else []
+    fields["routing"] = "auto" if random.random() < 0.3 else "provider"
     if state is JobState.COMPLETED:
         fields |= {"parsed_pages": 4} | random.choice(SOURCES) | random.choice(GAPS) | flags(random, "is_outdated")
     if state is JobState.FAILED:
         fields["reason"] = random.choice(["TIMEOUT", "PDF_IS_BROKEN"])
     tier = random.choice(["fast", "agentic"])
-    return Job(job_id, "document", state, mode=random.choice([None, None, *Mode]), tier=tier, **fields)
+    return Job(
+        job_id=job_id, document_id="document", state=state, mode=random.choice([None, None, *Mode]), tier=tier, **fields
+    )
 
 
 def some_entry(random, job):

@@ -29,7 +29,9 @@ def test_a_result_that_routing_kept_local_is_not_called_simulated(capsys):
 def test_the_advice_for_a_deferred_job_names_what_it_lacks(capsys):
     def advice_for(waits_for):
         report = Report(Path("parsed"), ["markdown"])
-        report.deferred("a.pdf", Job("job", "document", JobState.DEFERRED, waits_for=waits_for))
+        report.deferred(
+            "a.pdf", Job(job_id="job", document_id="document", state=JobState.DEFERRED, waits_for=waits_for)
+        )
         report.summary(Decimal(1), is_server_temporary=True)
         notes = capsys.readouterr().err
         return "buy credits" in notes, "more budget" in notes

@@ -30,7 +30,7 @@ def fill_gaps(entry: Entry, run: Run, facts: Facts) -> Decision:
 def wants_missing_pages(job: Job, run: Run) -> bool:
     """Whether this run pays for the pages that the job's result lacks."""
     is_truncated = job.truncated and bool(job.remaining_pages)
-    is_wanted = is_truncated or (run.retry_all and job.has_failed_pages)
+    is_wanted = is_truncated or (run.retry_all and bool(job.failed_pages))
     return is_wanted and run.origin != Origin.LOCAL_PARSER
 
 
@@ -43,5 +43,5 @@ def _take_result(entry: Entry, facts: Facts, result: Job) -> Decision:
 
 def _can_reread_failed_pages(entry: Entry, run: Run, result: Job) -> bool:
     """Whether the local parser gets another try at a result's failed pages. The server retries only counted pages."""
-    is_wanted = run.retry_all and result.has_failed_pages and not result.pages_guessed
+    is_wanted = run.retry_all and bool(result.failed_pages) and not result.pages_guessed
     return is_wanted and entry.origin == Origin.LOCAL_PARSER

@@ -123,5 +123,5 @@ def _is_only_renewal(decision: Decision, entry: Entry, facts: Facts) -> bool:
     written = facts.job_of(entry)
     if written is None:
         return False
-    lacks_pages = written.truncated or written.has_failed_pages
+    lacks_pages = written.truncated or written.failed_pages
     return not lacks_pages

@@ -146,7 +146,7 @@ class EarlierJobs:
         if entries is None:
             return starts_own_server and self._is_of_any_command(job)
         # An output folder also collects a retry or a redo that another caller asked for.
-        if starts_own_server and job.requested_by is not Caller.OTHER:
+        if starts_own_server and job.requested_by != Caller.OTHER:
             return True
         return all(self._is_dropped(entry, plan) for entry in entries)
 
@@ -187,7 +187,7 @@ class EarlierJobs:
 
     def _is_free(self, job: Job) -> bool:
         mode = job.mode or self._server.active_mode
-        is_local = job.is_local_only or job.is_non_document or mode is Mode.LOCAL
+        is_local = job.is_local_only or job.is_non_document or mode == Mode.LOCAL
         if job.state in UNSENT:
             return is_local
         return self._host.is_parsing_locally(job, is_local_now=is_local)

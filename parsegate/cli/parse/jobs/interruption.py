@@ -61,7 +61,7 @@ class Interruption:
         return [job for job in jobs if job.job_id in job_ids]
 
     def _may_cancel(self, job: Job) -> bool:
-        if job.state not in UNSENT or job.requested_by is Caller.OTHER:
+        if job.state not in UNSENT or job.requested_by == Caller.OTHER:
             return False
         return job.joined_by is None or (job.job_id in self.resubmitted and job.is_only_for_commands)
 

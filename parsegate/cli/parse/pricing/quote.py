@@ -345,7 +345,7 @@ def is_renewal_free(client: Client, job: Job, task: Task) -> bool:
     """Whether a retry pays for nothing: the file has a local kind, or routing still keeps every page it kept."""
     if job.has_local_kind:
         return True
-    lacks_pages = job.remaining_pages or job.has_failed_pages
+    lacks_pages = job.remaining_pages or job.failed_pages
     if task.input.is_url or not job.local_pages or lacks_pages:
         return False
     try:

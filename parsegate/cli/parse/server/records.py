@@ -1,11 +1,12 @@
-"""The server's job, with the fields that ``parse`` reads."""
+"""The client's job, with what a run concludes from it by the server's rules, which the client cannot import."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, fields
-from typing import Any, Final, NamedTuple, Self
+from dataclasses import dataclass
+from typing import Any, NamedTuple, Self
 
+import parsegate_client
 from domain.job.callers import Caller
 from domain.job.fallback import has_mock_pages
 from domain.job.local_only import has_local_only_tag
@@ -13,15 +14,6 @@ from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
 from domain.money.amounts import from_credits
 from domain.settings import Mode, Routing
-
-_FIELD_TYPES: Final[Mapping[str, type]] = {
-    "state": JobState,
-    "mode": Mode,
-    "provenance": Provenance,
-    "requested_by": Caller,
-    "joined_by": Caller,
-    "warnings": tuple,
-}
 
 
 class JobPrice(NamedTuple):
@@ -33,66 +25,31 @@ class JobPrice(NamedTuple):
     """The part of `amount` that is for a first attempt which may have been billed."""
 
 
-@dataclass(frozen=True, slots=True)
-class Job:
-    """A job as ``GET /v1/documents/{job_id}`` describes it. The defaults stand in for null."""
+@dataclass(frozen=True, kw_only=True)
+class Job(parsegate_client.Job):
+    """The fields are the client's. It has strings for these two enums, because it may meet a newer server."""
 
-    job_id: str
-    document_id: str
-    state: JobState
-    correlation_id: str = ""
-    tenant: str = ""
-    tier: str = ""
-    requested_by: Caller | None = None
-    joined_by: Caller | None = None
-    uploaded: bool = False
-    kept_until: str | None = None
-    redoes: str | None = None
-    filename: str = ""
-    raw_sha256: str | None = None
-    raw_bytes: int | None = None
-    is_local_only: bool = False
-    is_kept_local: bool = False
-    documents_only: bool = False
-    reason: str | None = None
-    message: str | None = None
-    waits_for: str | None = None
-    """A `WaitCause`, or a value that only a newer server knows."""
-    estimate_credits: float | None = None
-    credits: float = 0
-    settled: bool = True
-    saved_credits: float = 0
-    due_at: str | None = None
-    expected_start_at: str | None = None
-    mode: Mode | None = None
-    split: bool = False
-    is_routed: bool = False
-    provenance: Provenance | None = None
-    warnings: tuple[str, ...] = ()
-    pages_guessed: bool = False
-    parsed_pages: int | None = None
-    local_pages: int = 0
-    local_version: int | None = None
-    is_outdated: bool = False
-    is_encoded_text: bool = False
-    is_non_document: bool = False
-    has_long_sheet: bool = False
-    fallback_pages: str | None = None
-    truncated: bool = False
-    remaining_pages: str | None = None
-    has_failed_pages: bool = False
+    state: JobState  # type: ignore[assignment]
+    provenance: Provenance | None = None  # type: ignore[assignment]
 
     @classmethod
-    def from_json(cls, body: Mapping[str, Any]) -> Self:
-        """Read a job from the body of a response."""
-        values = {field.name: body[field.name] for field in fields(cls) if body.get(field.name) is not None}
-        for name, convert in _FIELD_TYPES.items():
-            if name in values:
-                values[name] = convert(values[name])
-        values["has_failed_pages"] = bool(body["failed_pages"])
-        values["is_local_only"] = has_local_only_tag(body["tags"])
-        values["is_routed"] = body["routing"] == Routing.AUTO
-        return cls(**values)
+    def from_json(cls, raw: Mapping[str, Any], **decoded: Any) -> Self:
+        """Read a job without keeping its JSON, because a run holds a job for each of its files."""
+        provenance = raw["provenance"] and Provenance(raw["provenance"])
+        job = super().from_json(raw, state=JobState(raw["state"]), provenance=provenance, **decoded)
+        job.raw.clear()
+        return job
+
+    def __hash__(self) -> int:
+        return hash(self.job_id)
+
+    @property
+    def is_local_only(self) -> bool:
+        return has_local_only_tag(self.tags)
+
+    @property
+    def is_routed(self) -> bool:
+        return self.routing == Routing.AUTO
 
     @property
     def request_id(self) -> str:
@@ -102,7 +59,7 @@ class Job:
     @property
     def is_only_for_commands(self) -> bool:
         """Whether no caller but ``parse`` and ``compare`` has asked for it."""
-        return self.requested_by is Caller.COMMAND and self.joined_by is not Caller.OTHER
+        return self.requested_by == Caller.COMMAND and self.joined_by != Caller.OTHER
 
     @property
     def stays_local(self) -> bool:
