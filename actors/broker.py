@@ -377,6 +377,10 @@ class EmbeddedBroker(StubBroker):
         """Put a message on its queue."""
         self.queues[message.queue_name].put(message.encode())
 
+    def has_messages(self) -> bool:
+        """Whether a message waits in one of the queues."""
+        return not all(queue.empty() for queue in self.queues.values())
+
     def unattended_messages(self, queue: str) -> int:
         """Return 0: in-process queues always have their consumers."""
         return 0

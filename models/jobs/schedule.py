@@ -199,6 +199,11 @@ def next_due() -> datetime | None:
     return min(_first_due().values(), default=None)
 
 
+def has_scheduled_work() -> bool:
+    """True if any work is unfinished, whenever it is due."""
+    return next_due() is not None or next_waiting_due() is not None
+
+
 def _first_due() -> dict[Any, datetime]:
     """Return the earliest `due_at` of each table that has one, in one statement."""
     with reading():

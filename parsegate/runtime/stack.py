@@ -36,9 +36,11 @@ from models.db.startup import check_startup_settings, database_url, open_shared_
 from models.importing.startup import check_database, check_import_finished
 from models.importing.target import is_in_use
 from models.jobs.attempts import last_sent_before
+from models.jobs.schedule import has_scheduled_work
 from models.migrations import migrate
 from models.storage.data_directory import create_data_dir
 from models.storage.store import StoreGuard
+from models.tenants import deletions
 from models.trial.marker import DataSet
 from models.trial.selection import Provider, open_data_for
 from models.trial.watcher import exit_process, watching
@@ -51,7 +53,7 @@ from parsegate.runtime.data_folder import (
     write_private,
 )
 from parsegate.runtime.gateway import running_gateway
-from parsegate.runtime.scheduler import running_scheduler
+from parsegate.runtime.scheduler import run_one_round, running_scheduler
 from parsegate.runtime.second_ledger import SecondLedger, check_key_use, record_key_use
 from parsegate.runtime.serving import serving, thread_pool
 from parsegate.runtime.supervisor import Component, RunningServer
@@ -139,17 +141,26 @@ def running_up(
             if lock is not None:
                 print(running.url + (OFFLINE_MARK if is_offline else ""), file=lock, flush=True)
 
+        def needs_workers() -> bool:
+            _use_key(settings, identity, is_local=is_local)
+            return running.needs_workers()
+
         def start_work() -> None:
-            uses_key = settings.api_key is not None and not is_local
-            if uses_key and identity.data_set is not DataSet.TRIAL:
-                record_key_use(settings)
-                mark_before_paying(settings)
+            _use_key(settings, identity, is_local=is_local)
             running.start_work()
             share()
 
         if not is_idle:
             share()
-        yield replace(running, start_work=start_work) if is_idle else running
+        yield replace(running, start_work=start_work, needs_workers=needs_workers) if is_idle else running
+
+
+def _use_key(settings: Settings, provider: Provider, *, is_local: bool) -> None:
+    """Record that a command's own server may pay with the API key, before it does any work."""
+    uses_key = settings.api_key is not None and not is_local
+    if uses_key and provider.data_set is not DataSet.TRIAL:
+        record_key_use(settings)
+        mark_before_paying(settings)
 
 
 def _without_second_ledger(settings: Settings, provider: Provider, *, is_local: bool, is_command: bool) -> Settings:
@@ -226,6 +237,13 @@ def _embedded(
             broker.consumer_status.wait_until_consuming(worker, settings.start_wait_seconds)
             return scheduler
 
+        def needs_workers() -> bool:
+            # A tenant's deletion can take long, so it needs its own thread.
+            if has_scheduled_work() or deletions.find_due(context.clock()):
+                return True
+            run_one_round(context)
+            return has_scheduled_work() or broker.has_messages()
+
         scheduler = () if is_idle else start_work()
         pool = stack.enter_context(thread_pool())
         publisher = EmbeddedPublisher(broker.send, pool, context.clock)
@@ -238,6 +256,7 @@ def _embedded(
             (*scheduler, *gateway.components),
             start_work,
             work.close,
+            needs_workers,
             apply_retention=partial(apply_retention, context),
             spared_documents=context.spared_documents,
             background_jobs=background_jobs,

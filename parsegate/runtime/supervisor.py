@@ -37,6 +37,8 @@ class RunningServer:
     components: tuple[Component, ...]
     start_work: Callable[[], object] = lambda: None
     stop_work: Callable[[], object] = lambda: None
+    needs_workers: Callable[[], bool] = lambda: True
+    """Whether its data has work for them. To find out, it may do one round of the scheduler's upkeep."""
     apply_retention: Callable[[], object] = lambda: None
     """Runs one batch of the scheduler's clean-up. The workers remove the files once they start."""
     spared_documents: set[UUID] = field(default_factory=set)

@@ -108,14 +108,15 @@ class PlannedRun:
         return self.server.origin != Origin.LOCAL_PARSER and bool(actions & {Action.SUBMIT, Action.RETRY})
 
     def start_work(self) -> None:
-        """Start the workers of the command's own server. This may replace `server`."""
+        """Start the workers of the command's own server, if anything needs them. This may replace `server`."""
         if self.server.host.must_stay_idle():
             self._move_to_scratch_server()
-        self.server.host.start_work(self.earlier.background)
+        if any(decision.has_work for decision in self.plan.decisions.values()) or self.server.host.needs_workers():
+            self.server.host.start_work(self.earlier.background)
 
     def carry_out(self, steps: Steps, report: Report) -> Cost:
         """Run the tasks and wait for their bills. Return the cost, and say what it leaves out or did not expect."""
-        self._runner = Runner(self.server, steps, report, lambda: check_disks(self._settings))
+        self._runner = Runner(self.server, steps, report, self._handle_stall)
         with report.progress("Parsing", len(self.plan.decisions)):
             jobs = self._runner.run(self.plan.decisions, self.earlier.continued)
         if stuck := sum(job.is_running for job in jobs):
@@ -161,6 +162,12 @@ class PlannedRun:
             f"This run's server stops now, with {count(waiting, 'job')} waiting. A run for another folder cancels "
             f"waiting jobs. To keep their place in the queue and have them start on time, leave '{up}' running."
         )
+
+    def _handle_stall(self) -> None:
+        """Raise if the disk is full. Start missing workers: a result that was removed since the plan may need a job."""
+        check_disks(self._settings)
+        if not self.server.host.is_working:
+            self.server.host.start_work(self.earlier.background)
 
     def _note_discrepancies(self, jobs: Collection[Job], report: Report) -> None:
         if not jobs:

@@ -94,6 +94,13 @@ class Decision:
         return self.action is Action.SUBMIT or self.reason is Reason.FAILED
 
     @property
+    def has_work(self) -> bool:
+        """Whether the run does more than report that the input is unchanged or has failed."""
+        if self.action is Action.COLLECT and self.job is not None:
+            return self.job.is_completed or not self.job.has_ended
+        return self.action not in {Action.KEEP, Action.REFUSE}
+
+    @property
     def repeats_request(self) -> bool:
         """Whether it submits the same request as before, whose idempotency key would bring back the same job."""
         return self.action is Action.SUBMIT and self.reason not in {Reason.NO_JOB, Reason.NEEDS_SPLIT}

@@ -46,6 +46,10 @@ class Host:
         """Whether it lacks the API key for a job, a bill or a deletion that is waiting for the provider."""
         return False
 
+    def needs_workers(self) -> bool:
+        """Whether this command must start the workers even if its plan has no work for them."""
+        return False
+
     def start_work(self, background: Sequence[Job]) -> None:
         """Start the workers. The `background` jobs go on too, but leave the others a parser."""
 

@@ -92,6 +92,9 @@ class OwnServer(Host):
                 or has_pending_removals()
             )
 
+    def needs_workers(self) -> bool:
+        return self.running.needs_workers()
+
     def start_work(self, background: Sequence[records.Job]) -> None:
         self.running.background_jobs.update(job.job_id for job in background)
         if (warning := describe_leaving_work(self.settings)) is not None:
