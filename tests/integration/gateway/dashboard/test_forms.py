@@ -5,10 +5,11 @@ from html.parser import HTMLParser
 import pytest
 
 from domain.money.budgets import GLOBAL_DAY
+from domain.money.settlement import DriftKind
 from models.admin.audit_log import list_changes
 from models.money.budgets import set_budget
 from models.tables import Drift, Token
-from tests.browser.day import BERLIN, NOON
+from tests.browser.day import BERLIN, NOON, drifted
 from tests.support.dashboard_visitor import send_files
 
 
@@ -61,6 +62,7 @@ def test_a_form_marks_every_wrong_field_and_keeps_its_text(site, path, valid, wr
 
 
 def test_an_explanation_and_its_cost_are_both_checked(site):
+    set_budget(GLOBAL_DAY, None, initiator="test", now=NOON, zone=BERLIN)
     drifted(NOON, DriftKind.NEVER_REPORTED, 1, None)
     drift = Drift.get()
     answer = site.log_in().send(f"drifts/{drift.drift_id}", explanation=" ", billed_credits="x")
