@@ -20,7 +20,8 @@ from domain.ids import CallerId, external_id, internal_id, private_id
 from domain.job.local_choice import LocalFlags
 from domain.job.local_only import with_intended_local_only_tag
 from domain.job.metadata import Metadata
-from domain.money.pricing import DEFAULT_TIER, OPTIONS_SCHEMA, TIERS
+from domain.job.options import OPTIONS_SCHEMA
+from domain.money.pricing import DEFAULT_TIER, TIERS
 from domain.settings import Mode, Routing, Settings
 from domain.spelling import spelled_as
 

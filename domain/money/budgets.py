@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
-from decimal import Decimal
 from enum import StrEnum
 from functools import cached_property, lru_cache
 from math import ceil
@@ -19,7 +18,6 @@ from zoneinfo import ZoneInfo
 
 from domain.errors import RequestRejected
 from domain.ids import DEFAULT_TENANT, ID_RULE, NO_USER, CallerId, internal_id, is_derived, loose_uuid, parse_caller_id
-from domain.money.amounts import Millicredits, parse_amount_or_unlimited
 from domain.spelling import canonical_name
 
 CHANGED_BY_SETTING: Final = "setting"
@@ -256,19 +254,6 @@ def count_windows(period: Period, start: datetime, end: datetime, zone: ZoneInfo
 def _window(period: Period, first: date, zone: ZoneInfo) -> Window:
     name = f"{first:%Y-%m-%d}" if period is Period.DAY else f"{first:%Y-%m}"
     return Window(name, start_of_day(first, zone), start_of_day(_next_first_day(period, first), zone))
-
-
-def parse_limit(text: str, usd_per_credit: Decimal) -> Millicredits | None:
-    """Parse a limit: dollars (``12.50``, ``$12.50``), credits (``8000credits``) or ``unlimited`` (None).
-
-    Raises:
-        RequestRejected: the amount is not a number, is negative, or exceeds a million dollars.
-    """
-    try:
-        amount = parse_amount_or_unlimited(text)
-    except ValueError as error:
-        raise RequestRejected(f"Invalid amount {text[:40]!r}. It {error}.") from None
-    return None if amount is None else amount.millicredits(usd_per_credit)
 
 
 def reached_thresholds(thresholds: Sequence[int], used: int, limit: int) -> list[int]:

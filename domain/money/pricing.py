@@ -10,28 +10,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from domain.job.options import OPTIONS_SCHEMA, check_options, check_tier, normalize_options
-from domain.job.page_ranges import billable_pages, count_target_pages, parse_target_pages, take_target_pages
+from domain.job.options import check_options, check_tier, normalize_options
+from domain.job.page_ranges import billable_pages
 from domain.money.amounts import Millicredits, to_credits
 from domain.money.prices import LATEST_PRICES, LOWEST_SHEET_PRICE, Prices
-
-__all__ = [
-    "DEFAULT_TIER",
-    "OPTIONS_SCHEMA",
-    "TIERS",
-    "Quote",
-    "Terms",
-    "billable_pages",
-    "check_options",
-    "costs_tier_price",
-    "count_target_pages",
-    "has_mixed_prices",
-    "parse_target_pages",
-    "price",
-    "price_counted",
-    "pricing_terms",
-    "take_target_pages",
-]
 
 TIERS: Final[Mapping[str, int]] = {tier: int(to_credits(amount)) for tier, amount in LATEST_PRICES.tiers.items()}
 """Credits per page in the provider's newest list. Use `prices_at` for the effective prices."""
@@ -141,15 +123,6 @@ def _reachable_prices(tier: str, processing: Mapping[str, Any], prices: Prices) 
 
 def _surcharge_on_every_page(processing: Mapping[str, Any], prices: Prices) -> int:
     return prices.high_confidence if processing.get("confidence_score_effort") == "high" else 0
-
-
-def price_counted(pages: int, tier: str, options: Mapping[str, Any], prices: Prices) -> Quote:
-    """Like `price`, for validated options and a page count to which the page ranges were already applied.
-
-    Raises:
-        RequestRejected: a tier no longer has a price.
-    """
-    return Quote(tier, pages, pricing_terms(tier, options, prices).page_price)
 
 
 def has_mixed_prices(options: Mapping[str, Any]) -> bool:

@@ -8,7 +8,6 @@ from pydantic import Field
 
 IdText = Annotated[str, Field(json_schema_extra={"format": "uuid"})]
 TimeText = Annotated[str, Field(json_schema_extra={"format": "date-time"})]
-DurationText = Annotated[str, Field(pattern="^[1-9][0-9]{0,5}[smhdw]$", examples=["7d"])]
 TimeBoundText = Annotated[str, Field(examples=["2026-11-30", "2026-11-30T08:00:00Z", "7d"])]
 """A date, a time or a duration. It is no union, because generated clients cannot put one in a query."""
 DeadlineText = Annotated[str, Field(examples=["2027-01-31T18:00:00Z", "12h", "today", "18:00"])]

@@ -16,9 +16,10 @@ from typing_extensions import TypedDict
 
 from domain.errors import RequestRejected
 from domain.job.duplicates import suits_routing
+from domain.job.options import OPTIONS_SCHEMA
 from domain.job.states import JobState
 from domain.job.submission import Submission
-from domain.money.pricing import OPTIONS_SCHEMA, TIERS
+from domain.money.pricing import TIERS
 from domain.result.reader_format import ReaderFormat
 from domain.wire.messages import ActorName
 from gateway.dependencies import Dependencies

@@ -9,7 +9,8 @@ from uuid import UUID
 from pydantic import Field, TypeAdapter, ValidationError
 
 from domain.errors import RequestRejected
-from domain.money.pricing import billable_pages, check_options
+from domain.job.options import check_options
+from domain.job.page_ranges import billable_pages
 from gateway.http.parameters import IntParameter, Rejection, TextParameter
 from gateway.http.problems import Problem
 from gateway.llamacloud.views import MAX_METADATA_ENTRIES, parse_id

@@ -14,9 +14,9 @@ from pydantic.fields import FieldInfo
 from domain.config.values import MAX_CALLBACK_BYTES
 from domain.errors import RequestRejected
 from domain.ids import ID_SCHEMA
+from domain.job.options import check_options
 from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import Submission, UrlText
-from domain.money.pricing import check_options
 from domain.settings import Mode, Settings
 from domain.wire.messages import describe_validation_error, normalize_fields, read_submission
 from gateway.http.auth import bearer_of

@@ -10,10 +10,11 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from domain.errors import RequestRejected
+from domain.job.options import check_options
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.routing import Unrouted
 from domain.money.prices import CreditRate
-from domain.money.pricing import Terms, check_options, pricing_terms
+from domain.money.pricing import Terms, pricing_terms
 from domain.settings import Settings
 from parsegate.cli.parse.inputs.finder import Finder, Input
 from parsegate.cli.savings.files import Inventory, count_files

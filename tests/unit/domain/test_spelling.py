@@ -13,7 +13,7 @@ from domain.errors import BadSetting, RequestRejected
 from domain.job.states import JobState
 from domain.job.submission import Submission
 from domain.money.amounts import Amount, Unit, parse_amount
-from domain.money.budgets import parse_budget_key, parse_limit
+from domain.money.budgets import parse_budget_key
 from domain.settings import parse_rates, read_settings
 from domain.spelling import canonical_name
 from domain.time_ranges import parse_bound, parse_deadline
@@ -49,7 +49,7 @@ def test_local_is_another_name_for_mock():
 def test_dollars_mean_the_same_in_settings_limits_and_requests(text):
     assert read_settings({"PARSEGATE_DAILY_BUDGET_USD": text}, None).daily_budget_usd == 5
     assert (
-        parse_limit(text, USD_PER_CREDIT)
+        parse_amount(text).millicredits(USD_PER_CREDIT)
         == parse_budget_change({"limit_usd": text}, USD_PER_CREDIT, NOW, BERLIN).amount
         == 4_000_000
     )

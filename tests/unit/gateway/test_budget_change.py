@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from domain.errors import RequestRejected
-from domain.money.budgets import GLOBAL_DAY, parse_budget_key, parse_limit
+from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from gateway.v1.money.budget_change import BudgetChange, parse_budget_change
 
 NOW = datetime(2026, 11, 25, tzinfo=UTC)
@@ -62,7 +62,6 @@ def test_dollars_convert_to_credits_at_the_current_price() -> None:
     assert parse_budget_change({"daily_limit_usd": 1}, Decimal("0.003"), NOW, ZONE).amount == 333_333, (
         "never more than was granted"
     )
-    assert parse_limit("1", Decimal("0.003")) == 333_333
 
 
 @pytest.mark.parametrize("name", ["daily_limit_usd", "limit_usd", "limit_credits", "extra_usd", "extra_credits"])

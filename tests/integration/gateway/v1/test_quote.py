@@ -17,7 +17,6 @@ from click.testing import CliRunner
 
 from domain.clock import format_utc
 from domain.job import page_ranges, page_sets
-from domain.money import pricing
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from gateway.dependencies import host_now
 from gateway.v1.money.page_counts import MAX_DOCUMENTS, MAX_FILES, MAX_PAGES
@@ -220,7 +219,7 @@ def test_page_ranges_are_not_parsed_again_for_each_of_ten_thousand_documents(
 ) -> None:
     """Each has another length; what is the same for all of them is worked out once."""
     parse = Mock(wraps=page_ranges.parse_target_pages)
-    for module in (page_ranges, page_sets, pricing):
+    for module in (page_ranges, page_sets):
         monkeypatch.setattr(module, "parse_target_pages", parse)
     pages = ",".join(str(number) for number in range(1, 1000, 2))[:4000].rsplit(",", 1)[0]
     body = {

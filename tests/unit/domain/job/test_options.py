@@ -11,7 +11,7 @@ from llama_cloud.types import ParsingLanguages, parsing_create_params
 from domain.errors import RequestRejected
 from domain.job.options import LANGUAGES, OPTIONS_SCHEMA, UNPRICED, check_options
 from domain.money.prices import LATEST_PRICES, parse_prices, prices_at
-from domain.money.pricing import has_mixed_prices, price, price_counted
+from domain.money.pricing import has_mixed_prices, price, pricing_terms
 
 RULES = "processing_options.auto_mode_configuration"
 
@@ -128,7 +128,7 @@ def test_a_rule_takes_any_text_where_the_sdk_does() -> None:
 
 
 def test_a_job_accepted_under_older_rules_still_has_a_price() -> None:
-    assert price_counted(2, "fast", {"crop_box": {"top": 7}}, LATEST_PRICES).amount == 2000
+    assert pricing_terms("fast", {"crop_box": {"top": 7}}, LATEST_PRICES).quote(2).amount == 2000
 
 
 def test_every_processing_option_and_language_of_the_sdk_is_known() -> None:

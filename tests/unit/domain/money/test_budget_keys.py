@@ -10,13 +10,13 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from domain.errors import RequestRejected
+from domain.money.amounts import parse_amount_or_unlimited
 from domain.money.budgets import (
     GLOBAL_DAY,
     Period,
     applicable_budgets,
     hour_starts,
     parse_budget_key,
-    parse_limit,
     reached_thresholds,
     window_at,
 )
@@ -91,7 +91,8 @@ def test_applicable_budgets_are_listed_in_a_fixed_order() -> None:
     ],
 )
 def test_limit_is_parsed_from_dollars_or_credits(text: str, limit: int | None) -> None:
-    assert parse_limit(text, Decimal("0.00125")) == limit
+    amount = parse_amount_or_unlimited(text)
+    assert (None if amount is None else amount.millicredits(Decimal("0.00125"))) == limit
 
 
 @pytest.mark.parametrize(
@@ -106,10 +107,8 @@ def test_limit_is_parsed_from_dollars_or_credits(text: str, limit: int | None) -
     ],
 )
 def test_invalid_limit_is_rejected(text: str, hint: str) -> None:
-    with pytest.raises(RequestRejected) as refused:
-        parse_limit(text, Decimal("0.00125"))
-    assert repr(text) in str(refused.value)
-    assert hint in str(refused.value)
+    with pytest.raises(ValueError, match=hint):
+        parse_amount_or_unlimited(text)
 
 
 def test_a_threshold_is_reached_exactly() -> None:

@@ -10,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from domain.errors import RequestRejected
+from domain.job.page_ranges import count_target_pages, parse_target_pages, take_target_pages
 from domain.money.amounts import (
     Millicredits,
     format_credits,
@@ -21,15 +22,7 @@ from domain.money.amounts import (
     to_usd,
 )
 from domain.money.prices import LATEST_PRICES
-from domain.money.pricing import (
-    TIERS,
-    Quote,
-    count_target_pages,
-    parse_target_pages,
-    price,
-    price_counted,
-    take_target_pages,
-)
+from domain.money.pricing import TIERS, Quote, price
 
 RATE = LATEST_PRICES.usd_per_credit
 
@@ -104,11 +97,6 @@ def test_free_options_are_accepted() -> None:
     options = {"processing_options": harmless | {"auto_mode_configuration": None}, "page_ranges": None}
     assert price(5, "fast", options) == Quote("fast", 5, Millicredits(1000))
     assert price(5, "fast", {"processing_options": {"forms": "default"}}).amount == 5000
-
-
-def test_page_range_is_not_applied_twice() -> None:
-    """A document of ten pages of which three were asked for was counted as three."""
-    assert price_counted(3, "fast", {"page_ranges": {"target_pages": "8-10"}}, LATEST_PRICES).amount == 3000
 
 
 def test_an_unknown_tier_is_refused() -> None:
