@@ -81,6 +81,12 @@ def is_spreadsheet(job: JobRow) -> bool:
     return bool(job.page_count and job.page_count.get("sheets"))
 
 
+def is_word_or_slides(job: JobRow) -> bool:
+    """Whether counting found such content. A spreadsheet is not enough, because a text can count as one by its name."""
+    is_office = job.page_count is not None and job.page_count.get("kind") == "office"
+    return is_office and not is_spreadsheet(job)
+
+
 def is_split(job: JobRow) -> bool:
     """True if a job buys as many pages as the budget allows, and the rest later."""
     return job.split and not is_spreadsheet(job)

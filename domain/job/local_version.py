@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Final
 
-from domain.job.coverage import is_spreadsheet
+from domain.job.coverage import is_word_or_slides
 from domain.job.fallback import has_mock_pages
 from domain.job.rows import JobRow
 
@@ -64,7 +64,6 @@ def _file_group(job: JobRow) -> FileGroup:
     is_counted_exactly = job.pages is not None and not job.pages_guessed
     if is_counted_exactly:
         return FileGroup.PDF_OR_IMAGE
-    is_office = job.page_count is not None and job.page_count.get("kind") == "office"
-    if is_office and not is_spreadsheet(job):
+    if is_word_or_slides(job):
         return FileGroup.WORD_OR_SLIDES
     return FileGroup.OTHER

@@ -452,12 +452,7 @@ def wake_next(now: datetime) -> None:
 
 
 def _first_not_locked() -> Any:
-    query: Any = (
-        Job.select(Job.job_id)
-        .where(Job.queue_rank.is_null(False))
-        .order_by(Job.priority.desc(), Job.queue_rank)
-        .limit(1)
-    )
+    query = _first_waiting()
     return (query.for_update(skip_locked=True) if is_postgres() else query).tuples()
 
 

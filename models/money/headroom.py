@@ -5,10 +5,10 @@ from __future__ import annotations
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
-from domain.money.budgets import BudgetKey, applicable_budgets
+from domain.money.budgets import BudgetKey
 from models.db.database import reading
 from models.jobs.attempts import ACTIVE_STATES
-from models.money.budgets import find_balances
+from models.money.budgets import budget_keys, find_balances
 from models.tables import Attempt, Document, Job
 
 
@@ -19,7 +19,7 @@ def free_without_headroom(key: BudgetKey, now: datetime, zone: ZoneInfo) -> int 
     job rejected.
     """
     # Headroom first: a settlement between the two reads is then counted twice, which only makes a job wait.
-    headroom = sum(_headroom_of(attempt) for attempt in _with_estimates() if key in _keys_of(attempt.job))
+    headroom = sum(_headroom_of(attempt) for attempt in _with_estimates() if key in budget_keys(attempt.job))
     return next(
         (balance.remaining + headroom for balance in find_balances([key], now, zone) if balance.remaining is not None),
         None,
@@ -34,10 +34,6 @@ def _with_estimates() -> list[Attempt]:
     conditions = (Attempt.state.in_(ACTIVE_STATES), Attempt.state.not_in(ACTIVE_STATES) & Attempt.due_at.is_null(False))
     with reading():
         return [attempt for condition in conditions for attempt in query.where(condition)]
-
-
-def _keys_of(job: Job) -> tuple[BudgetKey, ...]:
-    return tuple(applicable_budgets(job.tenant, job.document.given_user_id, job.token))
 
 
 def _headroom_of(attempt: Attempt) -> int:

@@ -10,7 +10,7 @@ from pathlib import PurePosixPath
 from typing import Final, NamedTuple, TypeVar
 
 from domain.errors import NotFound, ResultLost
-from domain.job.coverage import is_spreadsheet
+from domain.job.coverage import is_spreadsheet, is_word_or_slides
 from domain.job.document_extensions import has_document_extension
 from domain.job.local_kinds import has_local_kind
 from domain.reach import Reach
@@ -93,7 +93,7 @@ def _is_never_uploaded(store: Store, job: Job) -> bool:
         return True
     if not job.pages_guessed:
         return False  # a PDF or an image
-    if _is_word_or_slides(job):
+    if is_word_or_slides(job):
         return False
     if _has_long_sheet(store, job):
         return True
@@ -122,12 +122,6 @@ def _has_long_sheet(store: Store, job: Job) -> bool:
         return any(map(would_be_cut, read_stored(store, job).pages))
     except ResultLost:
         return False  # Its redo reads the file.
-
-
-def _is_word_or_slides(job: Job) -> bool:
-    """Whether counting found such content. A spreadsheet is not enough, because a text can count as one by its name."""
-    is_office = job.page_count is not None and job.page_count.get("kind") == "office"
-    return is_office and not is_spreadsheet(job)
 
 
 def _is_large_binary_file(store: Store, job: Job) -> bool:
