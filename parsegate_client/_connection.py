@@ -263,11 +263,16 @@ def _find_proxy(url: httpx.URL) -> str | None:
     proxies = urllib.request.getproxies()
     proxy = proxies.get(url.scheme) or proxies.get("all")
     names = (url.host, url.netloc.decode())
-    # urllib ignores two entries of NO_PROXY that httpx obeys: a URL, and `*` beside others.
-    entries = {entry.strip().rstrip("/").removeprefix(f"{url.scheme}://") for entry in proxies.get("no", "").split(",")}
+    # urllib ignores these entries of NO_PROXY: a URL, a network of one address, and `*` beside others.
+    entries = {_bare_host(entry, url.scheme) for entry in proxies.get("no", "").split(",")}
     if not proxy or entries & {"*", *names} or any(map(urllib.request.proxy_bypass, names)):
         return None
     return proxy if "://" in proxy else f"http://{proxy}"
+
+
+def _bare_host(entry: str, scheme: str) -> str:
+    host = entry.strip().lower().rstrip("/").removeprefix(f"{scheme}://")
+    return host.removesuffix("/128" if ":" in host else "/32")
 
 
 def _describe_proxy_problem() -> str:
