@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 from peewee import SQL, DatabaseError
 
-from domain.errors import ParsegateError, StoreUnavailable
+from domain.errors import ParsegateError
 from domain.money.amounts import Millicredits, format_credits_with_unit, format_usd
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from models.admin.runtime_settings import find_setting, put_setting
@@ -16,14 +16,10 @@ from models.db.database import reading, server_now, transaction
 from models.money.budgets import set_budget
 from models.money.ledger import lock_exclusively
 from models.tables import Budget, Job
-from models.trial.databases import Databases
+from models.trial.databases import Databases, UnreadableTrial
 
 _DONE: Final = "trial_budgets_copied"
 """The setting which records that the live data has had its one copy, even if that was empty."""
-
-
-class UnreadableTrial(StoreUnavailable):
-    """The trial's database cannot be read."""
 
 
 def copy_budgets_once(databases: Databases, zone: ZoneInfo) -> list[str]:

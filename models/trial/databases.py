@@ -30,6 +30,10 @@ _SWITCH_LOCK: Final = 0x74726961
 _NOT_PERMITTED: Final = "42501"
 
 
+class UnreadableTrial(StoreUnavailable):
+    """The trial's database cannot be read."""
+
+
 class Databases:
     """The configured database, which must be open and migrated, and the trial's beside it."""
 

@@ -13,9 +13,10 @@ from domain.settings import Settings
 from models.db.database import advisory_lock, transaction
 from models.db.startup import configured_store_url, database_url, wait_for
 from models.storage.store import WORKER_PATIENCE_S, Store
-from models.trial.budgets import UnreadableTrial, copy_budgets_once
-from models.trial.databases import Databases
+from models.trial.budgets import copy_budgets_once
+from models.trial.databases import Databases, UnreadableTrial
 from models.trial.files import move_files_aside
+from models.trial.local_choices import copy_local_choices
 from models.trial.marker import DataSet, Marker, read_marker, write_marker
 from models.trial.open_data import note_trial
 from models.trial.released import Evidence, classify, disarm_trial_jobs
@@ -62,7 +63,7 @@ def open_data_for(settings: Settings, provider: Provider | None) -> Databases:
     _open(databases, marker, marker.current)
     has_key = provider is not None and provider.url is not None
     if has_key and marker.current is DataSet.LIVE and databases.has_trial():
-        _take_over_budgets(settings, databases)
+        _take_over_safeguards(settings, databases)
     return databases
 
 
@@ -214,9 +215,10 @@ def _carry_tokens(settings: Settings, databases: Databases, *, to: DataSet) -> N
         databases.open_configured()
 
 
-def _take_over_budgets(settings: Settings, databases: Databases) -> None:
-    """Give the live data the trial's budgets, and say so. A trial that cannot be read must not stop live work."""
+def _take_over_safeguards(settings: Settings, databases: Databases) -> None:
+    """Give the live data the trial's choices of local mode and its budgets. An unreadable trial must not stop it."""
     try:
+        copy_local_choices(databases)
         copied = copy_budgets_once(databases, settings.budget_timezone)
     except UnreadableTrial as error:
         print(f"warning: {error}", file=sys.stderr, flush=True)
