@@ -9,7 +9,7 @@ from domain.job.documents import ParsedDocument
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.parts import numbers_of
 from domain.ratelimit.parser_bulkhead import retry_delay_s
-from domain.result.empty_results import is_empty, pages_with_text, with_failed_pages, words_of
+from domain.result.empty_results import is_empty, leaves_out_text, pages_with_text, with_failed_pages, words_of
 from llamaparse.provider import ProviderResult
 from models.tables import Job
 from parsegate_local.pool import ParserInternalError
@@ -26,6 +26,8 @@ def fail_empty_pages(context: Context, job: Job, result: ProviderResult, parsed:
     """
     margin_words = words_of(result.margins)
     if len(parsed.failed_pages) == len(parsed.pages) or not is_empty(parsed, margin_words):
+        return parsed
+    if leaves_out_text(job.options):
         return parsed
     returned = numbers_of(parsed)
     if not job.pages_guessed:

@@ -1,13 +1,14 @@
 """Finds the pages that the provider returned empty although they have text.
 
 They count as failed, so a retry parses them again and other jobs soon stop copying them. A blank page or a scan never
-does, because it may be rightly empty, and would be paid for again and again.
+does, because it may be rightly empty, and would be paid for again and again. Nor does a page of a request that
+has the provider leave out text.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Set
+from collections.abc import Iterable, Mapping, Set
 from dataclasses import replace
 from typing import Final
 
@@ -17,6 +18,20 @@ from domain.result.page_warnings import OCR_WARNING
 
 EMPTY_PAGE_ERROR: Final = "LlamaParse returned no text for this page, although it has some."
 _WORD: Final = re.compile(r"[^\W_]+")
+_OMITTING_OPTIONS: Final = frozenset(
+    {"crop_box", "ignore_diagonal_text", "ignore_hidden_text", "remove_fixed_elements", "remove_navigation_elements"}
+)
+
+
+def leaves_out_text(options: object) -> bool:
+    """True if options, or a rule among them, have the provider drop text that the local parser would find."""
+    if isinstance(options, list):
+        return any(map(leaves_out_text, options))
+    if not isinstance(options, Mapping):
+        return False
+    if options.get("watermark_handling") == "remove" or any(_is_on(options.get(name)) for name in _OMITTING_OPTIONS):
+        return True
+    return any(map(leaves_out_text, options.values()))
 
 
 def words_of(texts: Iterable[str]) -> set[str]:
@@ -45,6 +60,11 @@ def with_failed_pages(parsed: ParsedDocument, numbers: PageSet) -> ParsedDocumen
         else:
             pages.append(page)
     return replace(parsed, pages=tuple(pages))
+
+
+def _is_on(option: object) -> bool:
+    """A crop box is on if any of its margins is."""
+    return any(option.values()) if isinstance(option, Mapping) else bool(option)
 
 
 def _has_text(page: ParsedPage, margin_words: Set[str]) -> bool:

@@ -92,6 +92,24 @@ def test_one_that_may_be_rightly_empty_is_never_paid_for_again(site, hooks, aske
     assert (parse(site, content, options=MAY_FAIL)["provenance"], len(asked)) == ("cached", 1)
 
 
+@pytest.mark.parametrize(
+    "options",
+    [{"crop_box": {"top": 0.5}}, {"processing_options": {"ignore": {"ignore_diagonal_text": True}}}],
+    ids=["cropped", "ignored"],
+)
+def test_one_whose_request_leaves_out_text_is_never_paid_for_again(site, hooks, asked, options):
+    answer_empty(hooks)
+    assert parse(site, options=options)["failed_pages"] == []
+    let_the_providers_cache_expire(site, hooks)
+    assert (parse(site, options=options)["provenance"], len(asked)) == ("cached", 1)
+
+
+def test_options_that_leave_out_nothing_do_not_excuse_it(site, hooks):
+    answer_empty(hooks)
+    options = {"crop_box": {"top": 0}, "processing_options": {"ignore": {"ignore_diagonal_text": False}}}
+    assert parse(site, options=options)["failed_pages"] == [1, 3]
+
+
 def test_an_empty_page_among_others_does_not_fail(site, hooks):
     answer_empty(hooks, only=1)
     assert parse(site)["failed_pages"] == []
