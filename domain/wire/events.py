@@ -38,8 +38,8 @@ class DocumentData(TypedDict):
     `truncated` and `failed_pages` (page numbers) flag an incomplete result, and `warnings` says how to get the rest.
     `simulated` is true if the bundled simulator stood in for the provider.
 
-    `is_fallback` is true if the local parser stood in for pages that were meant for the provider. `is_encoded_text` is
-    true if the file is parsed locally because the provider does not read it.
+    `is_fallback` is true if the local parser stood in for pages that were meant for the provider. `is_encoded_text`,
+    `is_non_document` and `has_long_sheet` name the other reasons why a file is parsed locally in place of an upload.
     """
 
     job_id: str
@@ -57,6 +57,8 @@ class DocumentData(TypedDict):
     provenance: str | None
     is_fallback: NotRequired[bool]
     is_encoded_text: NotRequired[bool]
+    is_non_document: NotRequired[bool]
+    has_long_sheet: NotRequired[bool]
     simulated: bool
     truncated: bool
     failed_pages: list[int] | None

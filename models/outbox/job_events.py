@@ -8,6 +8,8 @@ from datetime import datetime
 from domain.job.coverage import shows_result
 from domain.job.encoded_text import is_encoded_text
 from domain.job.fallback import is_fallback
+from domain.job.long_sheets import has_long_sheet
+from domain.job.non_documents import is_non_document
 from domain.job.states import STATUS_003, JobState
 from domain.money.amounts import to_credits
 from domain.wire.events import DocumentData, EventType, cloud_event, encode_event
@@ -50,6 +52,8 @@ def _event_data(snapshot: Snapshot) -> DocumentData:
         "provenance": job.provenance.value if has_result and job.provenance else None,
         "is_fallback": has_result and is_fallback(job),
         "is_encoded_text": is_encoded_text(job),
+        "is_non_document": is_non_document(job),
+        "has_long_sheet": has_long_sheet(job),
         "simulated": is_simulated(job),
         **completeness_of(job),
         "credits": float(to_credits(job.cost)),
