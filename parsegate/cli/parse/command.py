@@ -271,9 +271,11 @@ class _Steps:
         unserved += [task.input for task, decision in decisions.items() if decision.action is Action.REFUSE]
         running = {job.job_id for job in (*run.earlier.left_out, *run.earlier.continued)}
         pruner = Pruner(self.manifest, self.report, self.versions, unserved, running, dry_run=self.dry_run)
-        leftovers = pruner.run(folders.find_stale(), prune=prune)
+        stale = folders.find_stale()
+        leftovers = pruner.run(stale, prune=prune)
         if not self.dry_run:
-            discard_replaced(self.manifest, {task.fingerprints.content for task in decisions if not task.entry.outputs})
+            without_result = {task.fingerprints.content for task in decisions if not task.entry.outputs}
+            discard_replaced(self.manifest, without_result, {one.entry.name for one in stale})
         return leftovers
 
     def print_json(self, run: PlannedRun, leftovers: Sequence[Leftover]) -> None:
