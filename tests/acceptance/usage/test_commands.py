@@ -96,7 +96,7 @@ def test_redo_quotes_and_reparses_mock_results(start_program: Start) -> None:
     assert "--upload-local" in output_of(start_program("jobs", "redo", "--provenance", "mock", "--yes"))
     redo = ("jobs", "redo", "--upload-local", job_id)
     quote = output_of(start_program(*redo, "--dry-run"))
-    *documents, price = quote.splitlines()
+    *documents, price, _second_attempt = quote.splitlines()
     assert any("policy-letter.pdf" in line for line in documents)
     assert re.fullmatch(r"1 document\b.* 1 page\b.* 3 credits\b.*\$0\.00375\b.*", price)
     for more in ([], ["--json"]):
