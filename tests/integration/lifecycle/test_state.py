@@ -375,7 +375,7 @@ def test_token_expires_and_records_last_use(state: str) -> None:
     (row,) = tokens.list_tokens()
     assert row.last_used_at == NOW + timedelta(seconds=61)
     assert tokens.find_bearer(token, NOW + hour) is None
-    with pytest.raises(RequestRejected, match=f"{NOW:%Y-%m-%d %H:%M}"):
+    with pytest.raises(RequestRejected, match="in the past"):
         tokens.create_token("late", tokens.TokenScope.READ, now=NOW, expires_at=NOW)
 
 
