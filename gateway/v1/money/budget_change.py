@@ -25,7 +25,7 @@ from domain.money.amounts import (
 from domain.money.budgets import DEFAULT_LIMIT, GLOBAL_DAY, BudgetKey, parse_budget_key
 from domain.spelling import canonical_name
 from domain.time_ranges import DEADLINE_RULE, parse_deadline
-from gateway.http.text_formats import DeadlineText, TimeText
+from gateway.http.text_formats import DeadlineText
 
 LIMIT_FIELDS: Final = ("daily_limit_usd", "limit_usd", "limit_credits")
 EXTRA_FIELDS: Final = ("extra_usd", "extra_credits")
@@ -108,14 +108,14 @@ class NoExtraUsd(_BudgetSelector):
     """Remove a temporary increase."""
 
     extra_usd: Literal[0]
-    until: NotRequired[TimeText]
+    until: NotRequired[DeadlineText]
 
 
 class NoExtraCredits(_BudgetSelector):
     """Remove a temporary increase."""
 
     extra_credits: Literal[0]
-    until: NotRequired[TimeText]
+    until: NotRequired[DeadlineText]
 
 
 BudgetChangeBody = (

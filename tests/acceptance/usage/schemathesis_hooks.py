@@ -11,7 +11,6 @@ import requests
 import schemathesis
 from requests.auth import AuthBase
 from schemathesis.core.failures import AcceptedNegativeData
-from schemathesis.openapi.checks import RejectedPositiveData
 
 from domain.job.options import ALLOWED_OPTIONS, normalize_options
 from domain.wire.signatures import signature_003
@@ -58,10 +57,7 @@ def filter_failure(context: Any, failure: Any, case: Any, response: Any) -> bool
 
     The description gives each option's proper type. Like the provider, Parsegate also takes a value that converts to
     it, such as `0` for false. Any other invalid request that is accepted still fails the test.
-    Also drop a retry's refusal of a price field, which is intended although a retry ignores other unknown fields.
     """
-    if isinstance(failure, RejectedPositiveData) and case.operation.path.endswith("/retry"):
-        return "/problems/field_ignored" not in response.text
     if not isinstance(failure, AcceptedNegativeData):
         return True
     if case.media_type == FORM:

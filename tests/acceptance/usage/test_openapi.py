@@ -22,7 +22,7 @@ from domain.job.documents import ParsedPage
 from domain.job.states import JobState
 from domain.job.submission import archive_path
 from domain.money.amounts import Millicredits
-from domain.money.budgets import GLOBAL_DAY
+from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from domain.money.settlement import DriftKind
 from domain.result.artifacts import IMAGE, IMAGES_PART, Artifact
 from gateway import job_watcher
@@ -108,6 +108,9 @@ def add_image(gateway: Gateway, job: Job) -> None:
 def known_values(gateway: Gateway, http: httpx.Client) -> dict[str, list[Any]]:
     """Jobs in several states, files, drifts and a link, by the names that the configuration has for them."""
     limit(GLOBAL_DAY, 8000)
+    budgets = [f"tenant:spare-{number}/day" for number in range(3)]
+    for name in budgets:
+        limit(parse_budget_key(name), 1)
     # Some of each, since they are also cancelled and deleted.
     waiting, parsing, done, failed, retryable = ([submit(http) for _ in range(4)] for _ in range(5))
     for job_id in parsing:
@@ -139,6 +142,7 @@ def known_values(gateway: Gateway, http: httpx.Client) -> dict[str, list[Any]]:
         "endpoints": failing(),
         "files": files[1:],
         "ocr_files": [http.post("/v1/files", files={"file": b"A text."}).json()["id"] for _ in range(3)],
+        "budgets": budgets,
         "drifts": drifted(),
         "tokens": [
             http.post("/v1/tokens", json={"name": f"spare-{number}", "scope": "read"}).json()["token_id"]

@@ -41,7 +41,7 @@ def test_cancel_requires_submit_scope_and_is_idempotent(gateway: Gateway) -> Non
     body = gateway.client(TokenScope.SUBMIT).post(path).raise_for_status().json()
     assert (body["job_id"], body["state"], body["reason"]) == (job_id, "cancelled", "cancelled")
     assert "submit-" in body["message"], "names the token"
-    assert gateway.client(TokenScope.SUBMIT).post(path).json() == body | {"is_repeat": True}
+    assert gateway.client(TokenScope.SUBMIT).post(path).json() == body
     fail_job(done := submit_job())
     refused = gateway.client(TokenScope.ADMIN).post(f"/v1/documents/{done}/cancel")
     assert (refused.status_code, refused.json()["type"]) == (409, "/problems/job_has_ended")
