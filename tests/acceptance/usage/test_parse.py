@@ -354,7 +354,7 @@ def test_documents_over_budget_are_reported_and_collected_later(simulator):
     zone = at_noon()
     pdf("in/a.pdf", 2), pdf("in/b.pdf", 2), pdf("in/large.pdf", 5)
     output = parse("in", "-o", "out", environment=real(simulator, "0.01") | zone, status=1)
-    assert re.search(r"^deferred +in/[ab].pdf: .*\d{4}-\d\d-\d\d \d\d:00 UTC", output, re.MULTILINE), output
+    assert re.search(r"^deferred +in/[ab].pdf: .*\d{4}-\d\d-\d\d 00:00 ", output, re.MULTILINE), output
     assert job_states() == ["completed", "deferred", "rejected"]
     parse("in", "-o", "out", "--simulator", environment=zone, status=1)
     assert job_states() == ["completed", "deferred", "rejected"], "the simulator must not take over a real job"

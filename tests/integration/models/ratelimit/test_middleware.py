@@ -102,7 +102,8 @@ def test_rate_limited_message_is_acknowledged_and_its_job_rescheduled(world: Wor
         now = records.get_job(job.job_id)
         assert (now.state, now.due_at, now.tries) == (JobState.RESERVED, permit.at, 0)
         assert now.message_code == RATE_LIMITED
-        assert all(value in now.message for value in (EndpointGroup.CREATE, f"{permit.at:%H:%M:%S}", "1 per 60 s"))
+        until = f"{permit.at.astimezone(world.services.settings.budget_timezone):%H:%M:%S}"
+        assert all(value in now.message for value in (EndpointGroup.CREATE, until, "1 per 60 s"))
 
 
 def test_the_retry_after_of_a_429_delays_the_next_permit(world: World) -> None:
