@@ -11,7 +11,7 @@ import falcon.asgi
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from gateway.dashboard.assets import asset_url
-from gateway.dashboard.words.labels import counted, words
+from gateway.dashboard.words.labels import counted, counted_jobs, words
 from gateway.dashboard.words.reasons import describe_reason
 from gateway.http.urls import url
 
@@ -56,7 +56,9 @@ _TEMPLATES: Final = Environment(
     lstrip_blocks=True,
 )
 _TEMPLATES.globals.update(asset=asset_url, url=url)
-_TEMPLATES.filters.update(words=words, reason_words=describe_reason, counted=counted, decimals=_decimals)
+_TEMPLATES.filters.update(
+    words=words, reason_words=describe_reason, counted=counted, counted_jobs=counted_jobs, decimals=_decimals
+)
 
 
 def render(name: str, /, **context: Any) -> str:

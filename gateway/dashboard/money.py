@@ -27,9 +27,10 @@ from domain.money.forecast import Forecast
 from domain.money.prices import CreditRate
 from domain.reach import Reach
 from domain.settings import SIMULATOR_KEY, Settings
+from gateway.dashboard.words.labels import MAX_COUNT
 from gateway.v1.money.budget import MAX_LISTED_USERS, inherited_by_default, visible_balances
 from models.admin.tokens import Bearer, TokenScope
-from models.jobs.budget_waits import count_by_budget
+from models.jobs.budget_waits import count_waiting_for
 from models.jobs.user_names import UserName, latest_user_names
 from models.money import drifts
 from models.money.budgets import Balance, find_balances, find_ended_tokens
@@ -79,7 +80,7 @@ class BudgetView:
         alert: a message about the highest threshold reached, if any.
         member: ``user`` or ``tenant`` for a default limit, which each of them gets; otherwise None.
         extra_total: a sentence about the increase's total, if it lasts into another day or month.
-        waiting: how many of the viewer's jobs wait for it.
+        waiting: how many of the viewer's jobs wait for it, up to one more than `MAX_COUNT`.
         is_unused: its token is revoked or expired, and no job waits for it.
     """
 
@@ -328,7 +329,7 @@ def budget_views(balances: Sequence[Balance], viewer: Viewer, formatter: Formatt
     """Load what the cards of these budgets show."""
     keys = [balance.key for balance in balances]
     forecasts = forecast_budgets(balances, formatter.now, formatter.zone)
-    waiting = count_by_budget(keys, viewer.reach)
+    waiting = {key: count_waiting_for(key, viewer.reach, MAX_COUNT + 1) for key in keys}
     ended = find_ended_tokens(keys, formatter.now)
     return [
         budget_view(balance, forecasts[key], formatter, waiting=waiting[key], has_ended=key in ended)

@@ -26,15 +26,21 @@ def is_waiting_for(key: BudgetKey) -> Any:
     return is_queued & is_in_scope & Job.waits_for.not_in(_own_budgets())
 
 
+def count_waiting_for(key: BudgetKey, reach: Reach, limit: int | None = None) -> int:
+    """Count the jobs within reach that wait for a budget. A page that polls gives a `limit`."""
+    with reading(), without_plan_cache():
+        return int(few_within(Job.select(SQL("1")).where(is_waiting_for(key)), reach).limit(limit).count())
+
+
 def count_by_budget(keys: Iterable[BudgetKey], reach: Reach) -> Counter[BudgetKey]:
-    """Count the jobs within reach that wait for each budget."""
+    """Count the jobs within reach that wait for each budget. This reads every waiting job."""
     query = Job.select(Job.waits_for, fn.COUNT(SQL("*")))
     query = query.where(Job.queue_rank.is_null(False), Job.waits_for != ACCOUNT).group_by(Job.waits_for)
     with reading(), without_plan_cache():
         counts = Counter({parse_budget_key(name): count for name, count in few_within(query, reach).tuples()})
-        for key in keys:
-            if key.scope.is_default and counts:
-                counts[key] = few_within(Job.select(SQL("1")).where(is_waiting_for(key)), reach).count()
+    for key in keys:
+        if key.scope.is_default and counts:
+            counts[key] = count_waiting_for(key, reach)
     return counts
 
 

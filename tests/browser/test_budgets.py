@@ -7,6 +7,8 @@ from playwright.sync_api import expect
 
 from domain.money.amounts import ZERO
 from domain.money.budgets import parse_budget_key
+from gateway.dashboard import money
+from gateway.dashboard.words import labels
 from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.money.budgets import set_budget
 from tests.browser.day import BERLIN, NOON
@@ -27,6 +29,21 @@ def open_page(visit, path):
     page = visit.log_in()
     page.goto(f"{visit.gateway.url}/dashboard/{path}")
     return page
+
+
+def test_a_card_stops_counting_at_a_limit_but_a_removal_counts_every_job(visit, monkeypatch):
+    for module in (labels, money):
+        monkeypatch.setattr(module, "MAX_COUNT", 2)
+    block("tenant:acme")
+    for _ in range(4):
+        defer(create_job(NOON, tenant="acme"), NOON + timedelta(hours=9), waits_for="tenant:acme/day")
+    page = open_page(visit, "budgets")
+    card = page.locator(".budget", has_text="tenant acme")
+    expect(card).to_contain_text("More than 2 jobs waiting")
+
+    card.get_by_role("link", name="Edit").click()
+    page.get_by_text("Remove this budget").click()
+    expect(page.locator("details[open] form")).to_contain_text("up to 4 waiting jobs")
 
 
 @SCREENS

@@ -35,6 +35,7 @@ from gateway.http.threads import run_in
 from gateway.resource import requires
 from gateway.v1.money.budget import BudgetResource, find_default
 from models.admin.tokens import TokenScope
+from models.jobs.budget_waits import count_waiting_for
 from models.money.budgets import find_balances, get_balance, is_known_subject
 from models.money.new_budgets import check_new_limit, format_limit
 
@@ -111,6 +112,7 @@ class EditBudgetPage(_BudgetForm):
             daily = find_balances([replace(balance.key, period=Period.DAY)], formatter.now, formatter.zone)
             return {
                 "budget": budget_views([balance, *daily], viewer, formatter)[0],
+                "waiting": count_waiting_for(balance.key, viewer.reach),
                 "fields": {"limit": format_limit(balance), **fields},
                 "changed": f"{formatter.time(balance.changed_at)} by {balance.changed_by}",
                 "period": balance.key.period,

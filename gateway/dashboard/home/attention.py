@@ -16,7 +16,7 @@ from gateway.dashboard.drift_view import DRIFTS_PATH
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.search import UNRESOLVED
 from gateway.dashboard.money import BUDGETS_PATH, Formatter, MoneyOverview, Viewer
-from gateway.dashboard.words.labels import counted, words
+from gateway.dashboard.words.labels import MAX_COUNT, counted, counted_jobs, words
 from gateway.http.urls import url
 from gateway.v1.admin.operations import ModeResponse
 from models.admin.credit_outage import is_out_of_credits
@@ -36,7 +36,6 @@ from models.outbox.backlog import count_backlog
 from models.outbox.endpoints import count_disabled, list_endpoints
 from models.storage.write_check import refuses_uploads
 
-MAX_COUNT: Final = 1000
 MAX_BUDGETS: Final = 3
 MAX_TOKENS: Final = 3
 FAILURE_DAYS: Final = 7
@@ -154,31 +153,27 @@ def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
         lacks_budget = is_any_waiting_for_budget(viewer.reach)
         if count_waiting_for_credits(viewer.reach, 1):
             lacking = "credits or budget" if lacks_budget else "credits"
-            title = f"{_jobs(deferred)} waiting for {lacking}"
+            title = f"{counted_jobs(deferred)} waiting for {lacking}"
             detail = "A job starts once the LlamaParse account has credits, if its budget has room."
         elif lacks_budget:
-            title = f"{_jobs(deferred)} waiting for budget"
+            title = f"{counted_jobs(deferred)} waiting for budget"
             detail = "A job starts when its budget resets or is raised."
         else:
-            title = f"{_jobs(deferred)} waiting"
+            title = f"{counted_jobs(deferred)} waiting"
             detail = "A job starts in its turn, or when a duplicate has its pages."
         yield Item("deferred", title, detail, "View jobs", url(JOBS_PATH, state="deferred"))
     first_day = recent_days(formatter.now, FAILURE_DAYS, formatter.zone)[0]
     if failed := count_unresolved(first_day.starts_at, viewer.reach, MAX_COUNT + 1):
         detail = f"Submitted in the last {FAILURE_DAYS} days, and not retried."
         link = url(JOBS_PATH, state=UNRESOLVED, since=first_day.name)
-        yield Item("failed", f"{_jobs(failed)} failed", detail, "Review jobs", link)
+        yield Item("failed", f"{counted_jobs(failed)} failed", detail, "Review jobs", link)
 
 
 def _fallback_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
     if count := count_fallbacks(viewer.reach, formatter.now, MAX_COUNT + 1):
         detail = "The local parser stood in for LlamaParse."
         link = f"{url(SERVICE_PATH)}#fallbacks"
-        yield Item("fallbacks", f"{_jobs(count)} got a fallback result", detail, "Redo them", link)
-
-
-def _jobs(count: int) -> str:
-    return f"More than {MAX_COUNT:,} jobs" if count > MAX_COUNT else counted(count, "job")
+        yield Item("fallbacks", f"{counted_jobs(count)} got a fallback result", detail, "Redo them", link)
 
 
 def _billing_items(today: MoneyOverview) -> Iterator[Item]:

@@ -8,6 +8,9 @@ from typing import Final
 from domain.settings import Rate
 from gateway.dashboard.words.reasons import spell_out
 
+MAX_COUNT: Final = 1000
+"""A page that polls stops counting jobs after this many."""
+
 LABELS: Final[Mapping[str, Mapping[str, str]]] = {
     "state": {
         "received": "Received",
@@ -163,6 +166,11 @@ def words(code: str, kind: str) -> str:
 def counted(number: int, noun: str) -> str:
     """Format a count with its noun, as in ``1 job`` or ``1,200 jobs``."""
     return f"{number:,} {noun}" if number == 1 else f"{number:,} {noun}s"
+
+
+def counted_jobs(count: int) -> str:
+    """Format a count of jobs that may have stopped at its limit."""
+    return f"More than {MAX_COUNT:,} jobs" if count > MAX_COUNT else counted(count, "job")
 
 
 def describe_span(seconds: int) -> str:

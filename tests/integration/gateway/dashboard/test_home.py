@@ -14,8 +14,8 @@ from domain.money.settlement import DriftKind
 from domain.ratelimit.policy import EndpointGroup
 from domain.settings import Mode
 from gateway.dashboard import frame, job_view
-from gateway.dashboard.home import attention
 from gateway.dashboard.home import page as home_page
+from gateway.dashboard.words import labels
 from models.admin.rejected_webhooks import Rejection, record_rejections
 from models.admin.runtime_settings import mark_exhausted, set_mode
 from models.admin.tokens import TokenScope
@@ -171,7 +171,7 @@ def test_failures_need_attention_until_they_are_retried(site):
 
 
 def test_counting_stops_at_a_limit(site, monkeypatch):
-    monkeypatch.setattr(attention, "MAX_COUNT", 2)
+    monkeypatch.setattr(labels, "MAX_COUNT", 2)
     for _ in range(4):
         failed_job()
     assert items(site.log_in())["failed"][0] == "More than 2 jobs failed"
