@@ -59,7 +59,7 @@ def page_003() -> str:
     return f"""{NOTE}# The "003" pipeline
 
 "003" is the upload pipeline that preceded Parsegate. Its webhooks, state names, paths and [settings](../settings.md)
-still work. **If you run no service that was written for it, ignore everything marked "003".**
+still work. If you run no service that was written for it, ignore everything marked "003".
 
 ## Webhooks
 

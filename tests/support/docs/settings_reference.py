@@ -40,7 +40,7 @@ Each has a `.gitignore`, because it holds secrets and documents.
 ## The home directory
 
 A leading `~`, `$HOME` or `${HOME}` means the home directory in `PARSEGATE_DATA_DIR`, `PARSEGATE_RESULTS_URL` and a
-SQLite URL, quoted or not. If `HOME` is empty or unset, the user's entry in the password database gives it.
+SQLite URL, quoted or not.
 """
 UNSET: Final = " Unset: "
 """What begins the last sentence about a setting whose default is no value."""
