@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -159,8 +159,8 @@ def stage_result(
     if overall is Provenance.MIXED:
         parsed = with_provenance(parsed, provenance)
     try:
-        pages = _write(store, pages_staged, page_chunks(parsed, overall, truncated, reasons))
-        markdown = _write(store, markdown_staged, markdown_chunks(parsed, is_paged=is_paged))
+        pages = store.write(pages_staged, page_chunks(parsed, overall, truncated, reasons), allow_empty=True)
+        markdown = store.write(markdown_staged, markdown_chunks(parsed, is_paged=is_paged), allow_empty=True)
         # A job that got local pages before an upgrade still has them.
         version = local_version_of(job) or LOCAL_VERSION
         staged = StagedResult(
@@ -232,10 +232,3 @@ def stage_part(store: Store, job: Job, part: Part, *, keep_stored: bool = True) 
 def _is_truncated(job: Job, part: Part, *, page_count: int) -> bool:
     lacks_counted_pages = part.is_paged and not job.pages_guessed and page_count < (job.pages or 0)
     return bool(part.remaining) or part.may_go_on or lacks_counted_pages
-
-
-def _write(store: Store, path: str, chunks: Iterable[bytes]) -> StoredFile:
-    with store.writing(path, allow_empty=True) as writer:
-        for chunk in chunks:
-            writer.write(chunk)
-    return writer.content

@@ -114,9 +114,11 @@ class Store:
         if self.remote:
             self.remote.check()
 
-    def write(self, path: str, chunks: Iterable[bytes], *, max_bytes: int | None = None) -> StoredFile:
-        """Write a file and return its hash and size. Raises `RequestRejected` if it is empty or too large."""
-        with self.writing(path, max_bytes=max_bytes) as writer:
+    def write(
+        self, path: str, chunks: Iterable[bytes], *, max_bytes: int | None = None, allow_empty: bool = False
+    ) -> StoredFile:
+        """Write a file and return its hash and size. Raises `RequestRejected` if it is too large, or wrongly empty."""
+        with self.writing(path, max_bytes=max_bytes, allow_empty=allow_empty) as writer:
             for chunk in chunks:
                 writer.write(chunk)
         return writer.content
@@ -250,7 +252,7 @@ class Store:
         """
         self.guard.require()
         if self.remote:
-            self._write_copy(target, self.remote.stream(source))
+            self.write(target, self.remote.stream(source), allow_empty=True)
             return
         new = f"{self._root}/{target}"
         with _disk_errors("written"), self._must_exist(source):
@@ -260,14 +262,9 @@ class Store:
             except OSError:
                 # Mounts without hard links answer EPERM, EOPNOTSUPP, EIO and more. A real fault stops the copy too.
                 with self.open(source) as original:
-                    self._write_copy(target, iter(partial(original.read, CHUNK_BYTES), b""))
+                    self.write(target, iter(partial(original.read, CHUNK_BYTES), b""), allow_empty=True)
             else:
                 os.utime(new)  # Staged files are deleted by age.
-
-    def _write_copy(self, target: str, chunks: Iterable[bytes]) -> None:
-        with self.writing(target, allow_empty=True) as writer:
-            for chunk in chunks:
-                writer.write(chunk)
 
     def move(self, source: str, target: str) -> None:
         """Move a staged file atomically, replacing `target`. Raises `NotFound` if `source` is missing.
