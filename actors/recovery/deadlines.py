@@ -87,12 +87,11 @@ def running_timeout_s(job: Job, stuck_after_s: int, page_limit: int | None = Non
     return max(by_size, base_s + valid.get("extra_time_per_page_in_seconds", 0) * pages + TIMEOUT_GRACE_S)
 
 
-def start_timeout(context: Context, job: Job, attempt: Attempt, status: JobStatus) -> Attempt:
-    """Start a job's own timeout when it is first seen running. Updates and returns `attempt`."""
+def start_timeout(context: Context, job: Job, attempt: Attempt, status: JobStatus) -> None:
+    """Start a job's own timeout when it is first seen running. Updates `attempt`."""
     if status is JobStatus.RUNNING and attempt.started_at is None and attempt.cancel_requested_at is None:
         deadline = context.after(running_timeout_s(job, context.settings.stuck_after_seconds, attempt.page_limit))
         attempts.set_attempt(attempt, started_at=context.clock(), deadline_at=deadline)
-    return attempt
 
 
 def extend_if_queued(context: Context, attempt: Attempt, provider_job: ProviderJob) -> None:

@@ -267,15 +267,14 @@ def postpone(delivery_id: UUID, due_at: datetime) -> None:
         ).execute()
 
 
-def delete_old(before: datetime) -> int:
-    """Delete finished events older than `before` that belong to no job, and return how many.
+def delete_old(before: datetime) -> None:
+    """Delete finished events older than `before` that belong to no job.
 
     A job's events are erased with its document.
     """
     old = Delivery.job.is_null() & (Delivery.created_at < before) & Delivery.due_at.is_null()
     with reading():
         if not Delivery.select().where(old).exists():
-            return 0
+            return
     with transaction():
-        deleted: int = Delivery.delete().where(old).execute()
-    return deleted
+        Delivery.delete().where(old).execute()

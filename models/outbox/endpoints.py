@@ -98,12 +98,11 @@ def enable(target_id: UUID, reach: Reach, *, initiator: str, now: datetime) -> E
         return found
 
 
-def delete_old(before: datetime) -> int:
-    """Delete failure records older than `before`, and return how many.
+def delete_old(before: datetime) -> None:
+    """Delete failure records older than `before`.
 
     Their URLs may identify a document. An endpoint that still fails starts a new record.
     """
     with transaction():
         old = Endpoint.failing_since < before, Endpoint.disabled_at.is_null() | (Endpoint.disabled_at < before)
-        deleted: int = Endpoint.delete().where(*old).execute()
-    return deleted
+        Endpoint.delete().where(*old).execute()

@@ -89,20 +89,14 @@ def cut_pages(
 
 @contextmanager
 def only_pages(
-    store: Store,
-    job_id: UUID,
-    parsed: ParsedDocument,
-    pages: PageSet,
-    options: Mapping[str, Any],
-    *,
-    same_selection: bool = False,
+    store: Store, job_id: UUID, parsed: ParsedDocument, pages: PageSet, options: Mapping[str, Any]
 ) -> Iterator[ParsedDocument]:
     """`cut_pages` for a result that is staged, and was made with `options`."""
     with ExitStack() as stack:
         archive = None
         if parsed.archive is not None:
             archive = stack.enter_context(open_archive_at(store, parsed.archive.path, job_id))
-        cut = _choose(Side(archive, parsed.pages), pages, options, same_selection)
+        cut = _choose(Side(archive, parsed.pages), pages, options, same_selection=False)
         yield stack.enter_context(_staged(store, job_id, cut, parsed.warnings))
 
 
