@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from domain.job.options import check_options, check_tier, normalize_options
+from domain.job.options import check_tier, normalize_options
 from domain.job.page_ranges import billable_pages
 from domain.money.amounts import Millicredits, to_credits
 from domain.money.prices import LATEST_PRICES, LOWEST_SHEET_PRICE, Prices
@@ -67,12 +67,6 @@ class Terms:
     def quote(self, pages: int) -> Quote:
         """Return the maximum cost of a document with `pages` pages."""
         return Quote(self.tier, billable_pages(pages, self.ranges), self.page_price)
-
-
-def price(pages: int, tier: str, options: Mapping[str, Any], prices: Prices = LATEST_PRICES) -> Quote:
-    """Validate the options and return a document's maximum cost. Raise `RequestRejected` if they are invalid."""
-    check_options(tier, options, prices.tiers)
-    return pricing_terms(tier, options, prices).quote(pages)
 
 
 def pricing_terms(tier: str, options: Mapping[str, Any], prices: Prices) -> Terms:

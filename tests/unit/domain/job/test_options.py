@@ -11,7 +11,8 @@ from llama_cloud.types import ParsingLanguages, parsing_create_params
 from domain.errors import RequestRejected
 from domain.job.options import LANGUAGES, OPTIONS_SCHEMA, UNPRICED, check_options
 from domain.money.prices import LATEST_PRICES, parse_prices, prices_at
-from domain.money.pricing import has_mixed_prices, price, pricing_terms
+from domain.money.pricing import has_mixed_prices, pricing_terms
+from tests.support.pricing import price
 
 RULES = "processing_options.auto_mode_configuration"
 

@@ -20,8 +20,8 @@ from domain.money.prices import (
     price_change_days,
     prices_at,
 )
-from domain.money.pricing import price
 from domain.settings import read_settings
+from tests.support.pricing import price
 
 DAY = date(2026, 11, 24)
 NOON = datetime(2027, 1, 15, 12, tzinfo=UTC)

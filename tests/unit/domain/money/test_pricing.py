@@ -22,7 +22,8 @@ from domain.money.amounts import (
     to_usd,
 )
 from domain.money.prices import LATEST_PRICES
-from domain.money.pricing import TIERS, Quote, price
+from domain.money.pricing import TIERS, Quote
+from tests.support.pricing import price
 
 RATE = LATEST_PRICES.usd_per_credit
 
