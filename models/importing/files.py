@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
-from hashlib import sha256
+from hashlib import file_digest
 from pathlib import Path
 from threading import Event
-from typing import BinaryIO, Final, NoReturn
+from typing import Final, NoReturn
 from uuid import uuid4
 
 from peewee import chunked
@@ -144,16 +144,10 @@ def _has_equal_copy(target: Store, path: str, original: Path) -> bool:
     """
     try:
         with target.open(path) as copy, original.open("rb") as file:
-            return _digest(copy) == _digest(file)
+            copied: bytes = file_digest(copy, "sha256").digest()  # type: ignore[call-overload]
+            return copied == file_digest(file, "sha256").digest()
     except (NotFound, StoreUnavailable):
         return False
-
-
-def _digest(file: BinaryIO) -> bytes:
-    digest = sha256()
-    while chunk := file.read(CHUNK_BYTES):
-        digest.update(chunk)
-    return digest.digest()
 
 
 def _exists(target: Store, path: str) -> bool:

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final, TypedDict, Unpack
 from uuid import UUID
 
-from peewee import JOIN, fn
+from peewee import JOIN, chunked, fn
 
 from domain.errors import NotFound
 from domain.job.page_sets import PageSet
@@ -248,8 +248,7 @@ def by_ids(attempt_ids: Sequence[UUID]) -> dict[UUID, Attempt]:
     """Load attempts by id, omitting unknown ids."""
     found = dict[UUID, Attempt]()
     with reading():
-        for start in range(0, len(attempt_ids), _BATCH_SIZE):
-            chunk = attempt_ids[start : start + _BATCH_SIZE]
+        for chunk in chunked(attempt_ids, _BATCH_SIZE):
             found |= {row.attempt_id: row for row in Attempt.select().where(Attempt.attempt_id.in_(chunk))}
     return found
 

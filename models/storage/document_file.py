@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from hashlib import sha256
+from hashlib import file_digest
 from typing import BinaryIO
 
 from domain.errors import NotFound
 from models.jobs.corrections import superseded_hashes
-from models.storage.store import CHUNK_BYTES, Store
+from models.storage.store import Store
 from models.tables import Job
 
 
@@ -27,8 +27,6 @@ def open_document(store: Store, job: Job) -> Iterator[BinaryIO]:
 
 
 def _hash_of(content: BinaryIO) -> str:
-    digest = sha256()
-    while chunk := content.read(CHUNK_BYTES):
-        digest.update(chunk)
+    digest: str = file_digest(content, "sha256").hexdigest()  # type: ignore[call-overload]
     content.seek(0)
-    return digest.hexdigest()
+    return digest
