@@ -9,7 +9,7 @@ from typing import Final
 from xml.etree.ElementTree import Element
 
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.office.package import Package, attribute, child, descendants, is_switched_on, local_name
 from parsegate_local.writing.symbol_fonts import tick
 
 MAX_NUMBER: Final = 9999
@@ -226,9 +226,8 @@ def _formats(holder: Element) -> dict[int, str]:
 
 
 def _mark_level(level: Element, formats: dict[int, str]) -> None:
-    legal = child(level, "isLgl")
     pattern = child(level, "lvlText")
-    if pattern is None or (legal is not None and _value(legal) not in {"0", "false", "off"}):
+    if pattern is None or is_switched_on(child(level, "isLgl")):
         return  # legal numbering has only digits
 
     def mark(placeholder: re.Match[str]) -> str:

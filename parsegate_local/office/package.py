@@ -188,3 +188,8 @@ def attribute(element: Element | None, name: str, default: str = "") -> str:
     """Return the value of the attribute with this local name and any prefix."""
     attributes = () if element is None else element.items()
     return next((value for key, value in attributes if key.endswith(f":{name}")), default)
+
+
+def is_switched_on(switch: Element | None) -> bool:
+    """Whether a switch of a Word document is present and not turned off."""
+    return switch is not None and attribute(switch, "val") not in {"0", "false", "off"}

@@ -21,6 +21,7 @@ from parsegate_local.office.package import (
     check_element_count,
     child,
     descendants,
+    is_switched_on,
     local_name,
     relationships_part,
     relationships_xml,
@@ -47,7 +48,6 @@ _NEEDS_SIMPLIFYING: Final = re.compile(
 """Most parts have none of these, and need not be parsed twice."""
 _COMPUTED_FIELD: Final = re.compile(rb"""instr(?:Text[^<>]*>|=["'])\s*(?i:SYM|EQ)""")
 _TAB: Final = re.compile(rb"<(\w+:)(?:tab ?|ptab\s[^<>]*)/>")
-_FALSE: Final = frozenset({"0", "false", "off"})
 
 
 class WordContent(NamedTuple):
@@ -221,7 +221,7 @@ def _form_value(field: Element) -> str:
     """Return the state of a legacy check box or drop-down list, which Word stores only in the field's properties."""
     if (box := child(field, "ffData", "checkBox")) is not None:
         states = descendants(box, "checked") or descendants(box, "default")
-        return "☒" if states and attribute(states[0], "val") not in _FALSE else "☐"
+        return "☒" if states and is_switched_on(states[0]) else "☐"
     if (choices := child(field, "ffData", "ddList")) is not None:
         chosen = descendants(choices, "result") or descendants(choices, "default")
         index = int(attribute(chosen[0], "val", "0")) if chosen else 0

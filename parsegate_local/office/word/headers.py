@@ -7,7 +7,7 @@ from typing import Final
 from xml.etree.ElementTree import Element
 
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.office.package import Package, attribute, child, descendants, is_switched_on, local_name
 
 _LINE_CHARACTERS: Final = 90
 _MAX_LINES_OF_ONE_PAGE: Final = 35
@@ -60,7 +60,7 @@ def margins_of(package: Package, main: str, root: Element, types: set[str]) -> s
 
 
 def _has_switch(root: Element, name: str) -> bool:
-    return any(attribute(switch, "val") not in {"0", "false", "off"} for switch in descendants(root, name))
+    return any(map(is_switched_on, descendants(root, name)))
 
 
 def _has_page_break(root: Element, sections: list[Element]) -> bool:

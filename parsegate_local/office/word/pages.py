@@ -14,14 +14,13 @@ from xml.etree.ElementTree import Element
 
 from domain.job.documents import ParsedPage
 from parsegate_local.office.markdown import BEFORE_LINE, NO_TEXT, PAGE_BREAK, REPEATED_ROW, TAB, render_with_notes
-from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.office.package import Package, attribute, child, descendants, is_switched_on, local_name
 from parsegate_local.office.word.document import convert_simplified, simplify_word
 from parsegate_local.office.word.fields import fields_in
 from parsegate_local.office.word.headings import has_outline, mark_headings
 from parsegate_local.office.word.numbers import read_numbering
 from parsegate_local.office.word.styles import Stylesheet
 
-_FALSE: Final = frozenset({"0", "false", "off"})
 _NOTE_MARK: Final = re.compile(r"\[\^[^\s\[\]]+\]")
 _TABLE_RULE: Final = re.compile(r"\|(?: --- \|)+")
 
@@ -108,8 +107,7 @@ class _BreakMarker:
         rows = descendants(table, "tr")
         for row in rows:
             self._mark_row([_texts_and_breaks(cell) for cell in descendants(row, "tc")])
-        header = child(rows[0], "trPr", "tblHeader") if rows else None
-        if header is not None and attribute(header, "val") not in _FALSE:
+        if rows and is_switched_on(child(rows[0], "trPr", "tblHeader")):
             for text in list(filter(_is_text, _texts_and_breaks(rows[0])))[:1]:
                 _prefix(text, REPEATED_ROW)
 
@@ -139,7 +137,7 @@ class _BreakMarker:
     def _starts_page(self, paragraph: Element) -> bool:
         setting = child(paragraph, "pPr", "pageBreakBefore")
         if setting is not None:
-            return attribute(setting, "val") not in _FALSE
+            return is_switched_on(setting)
         return attribute(child(paragraph, "pPr", "pStyle"), "val") in self._starting_styles
 
     def _insert_break(self) -> None:
@@ -207,7 +205,7 @@ def _styles_that_start_a_page(package: Package, main: str) -> set[str]:
     roots = (root for root in map(package.read_optional, package.related(main, "styles")) if root is not None)
     styles = (style for root in roots for style in descendants(root, "style"))
     settings = {attribute(style, "styleId"): child(style, "pPr", "pageBreakBefore") for style in styles}
-    return {name for name, found in settings.items() if found is not None and attribute(found, "val") not in _FALSE}
+    return {name for name, found in settings.items() if is_switched_on(found)}
 
 
 def _set_page_numbers(package: Package, parts: list[str], number: int) -> None:

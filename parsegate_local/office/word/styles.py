@@ -6,10 +6,9 @@ import re
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.office.package import Package, attribute, child, descendants, is_switched_on, local_name
 
 _STYLE_REFERENCE: Final = re.compile(rb"""[<:][rp]Style\s[^<>]*?val=["']([^"']*)""")
-_FALSE: Final = frozenset({"0", "false", "off"})
 
 Properties = dict[str, Element]
 
@@ -88,7 +87,7 @@ def font_name(fonts: Element | None, script: str) -> str:
 
 def is_on(properties: Properties, name: str) -> bool:
     """Whether a switch, such as bold, is present and not turned off."""
-    return name in properties and value_of(properties, name) not in _FALSE
+    return is_switched_on(properties.get(name))
 
 
 def value_of(properties: Properties, name: str) -> str:
