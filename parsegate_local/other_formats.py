@@ -39,22 +39,19 @@ def _read(
             detected = "text"
     match detected:
         case "mail":
-            return _filter_pages(read_mail(content, filename), select_pages)
+            pages = read_mail(content, filename)
         case "xml_workbook":
-            return _filter_pages(read_xml_workbook(content), select_pages)
+            pages = read_xml_workbook(content)
         case "docx" | "xlsx" | "pptx" | "old_office" | "unknown":
             return read_office(content, kind, select_pages, is_named_office=has_office_extension(filename))
         case "html":
-            return _filter_pages(read_html(content, charset), select_pages)
+            pages = read_html(content, charset)
         case "csv":
-            return _filter_pages(read_csv(content, filename, charset), select_pages)
+            pages = read_csv(content, filename, charset)
         case "markdown":
-            return _filter_pages(read_markdown(content, charset), select_pages)
+            pages = read_markdown(content, charset)
         case "text":
-            return _filter_pages(read_text(content, filename, charset), select_pages)
+            pages = read_text(content, filename, charset)
         case _:
             raise DocumentRefused("The file is empty.", reason="NO_DATA_FOUND_IN_FILE")
-
-
-def _filter_pages(pages: list[ParsedPage], select_pages: PageSelector) -> list[ParsedPage]:
     return [pages[number - 1] for number in select_pages(len(pages))]
