@@ -86,7 +86,7 @@ def test_an_ordered_image_without_a_page_prevents_cutting(site, hooks):
 def test_absent_pages_and_lost_files_are_reported(site):
     source = parse(site, 2, {})
     assert set(cut(site, source, "2")[2]) >= {"items.json", "markdown_full.md"}
-    with pytest.raises(CannotCut, match="lacks pages 3"):
+    with pytest.raises(CannotCut, match="lacks page 3"):
         cut(site, source, "2-3")
     site.archive_file().unlink()
     with pytest.raises(ResultLost):
