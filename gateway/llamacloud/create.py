@@ -35,13 +35,13 @@ from gateway.llamacloud.views import parse_id
 from gateway.llamacloud.webhooks import MAX_WEBHOOKS, WebhookParser, WebhookRequest
 from gateway.resource import Service
 from gateway.uploaded_files import UploadedFiles
-from gateway.v1.documents.resource import FIRST_CHECK_DELAY, accept_upload
+from gateway.v1.documents.resource import accept_document
 from gateway.v1.documents.submission import HttpUrl, SubmissionValidator
 from gateway.v1.money.page_counts import PageCounter
 from models.jobs.duplicates import has_retired_pages
 from models.jobs.idempotency import create_once, find_call_job
 from models.jobs.reader_jobs import set_format
-from models.jobs.records import Accepted, accept_submission, get_job
+from models.jobs.records import Accepted, get_job
 from models.jobs.redo import WITHOUT_RESULT, job_with_result
 from models.outbox.job_webhooks import Webhook, add_webhooks
 from models.storage.files import get_file
@@ -149,7 +149,7 @@ class JobCreator(Service):
         submission = self._submissions.validate(req, fields | {"source_url": url, "document_id": str(uuid4())})
         await self._check_budget(req, call, submission, None)
         return await self._create_and_enqueue(
-            lambda: self._create_once(call, extras, lambda: self._accept_url(submission, extras, call.initiator)),
+            lambda: self._create_once(call, extras, lambda: self._accept(submission, None, extras, call.initiator)),
             "fetch_source",
         )
 
@@ -218,9 +218,7 @@ class JobCreator(Service):
     async def _create_with_file(self, call: _Call, submission: Submission, upload: Upload, extras: Extras) -> Job:
         def create_job() -> _CallResult:
             with upload.placing(self._store, submission, self._settings.storage_quotas):
-                return self._create_once(
-                    call, extras, lambda: self._accept_upload(submission, upload, extras, call.initiator)
-                )
+                return self._create_once(call, extras, lambda: self._accept(submission, upload, extras, call.initiator))
 
         return await self._create_and_enqueue(create_job, "check_budget")
 
@@ -246,21 +244,9 @@ class JobCreator(Service):
         )
         return _CallResult(get_job(job_id), created, delivery_ids)
 
-    def _accept_url(self, submission: Submission, extras: Extras, initiator: str) -> Accepted:
+    def _accept(self, submission: Submission, upload: Upload | None, extras: Extras, initiator: str) -> Accepted:
         now = self._clock()
-        return accept_submission(
-            submission,
-            initiator=initiator,
-            now=now,
-            due_at=now + FIRST_CHECK_DELAY,
-            user_metadata=extras.metadata,
-            token=initiator,
-            quotas=self._settings.storage_quotas,
-        )
-
-    def _accept_upload(self, submission: Submission, upload: Upload, extras: Extras, initiator: str) -> Accepted:
-        now = self._clock()
-        return accept_upload(
+        return accept_document(
             submission,
             upload,
             self._store,

@@ -28,13 +28,13 @@ from gateway.http.uploads import Upload
 from gateway.ocr.model_names import Model
 from gateway.ocr.users import named_user
 from gateway.resource import Service
-from gateway.v1.documents.resource import FIRST_CHECK_DELAY, accept_upload, first_step
+from gateway.v1.documents.resource import FIRST_CHECK_DELAY, accept_document, first_step
 from gateway.v1.documents.submission import SubmissionValidator
 from models.admin.tokens import Bearer
 from models.jobs.duplicates import has_fresh_pages
 from models.jobs.idempotency import create_once, find_call_job
 from models.jobs.local_only import mark_tag_automatic
-from models.jobs.records import accept_submission, get_job, latest_job
+from models.jobs.records import get_job, latest_job
 from models.jobs.redo import create_retry
 from models.jobs.snapshot import get_snapshot
 from models.jobs.user_names import UserName, record_user_name
@@ -169,13 +169,7 @@ class OcrJobs(Service):
         upload = work.upload
 
         def accept() -> UUID:
-            if upload is not None:
-                job = accept_upload(submission, upload, self._store, quotas, initiator=initiator, now=now).job
-            else:
-                due_at = now + FIRST_CHECK_DELAY
-                job = accept_submission(
-                    submission, initiator=initiator, now=now, due_at=due_at, token=initiator, quotas=quotas
-                ).job
+            job = accept_document(submission, upload, self._store, quotas, initiator=initiator, now=now).job
             if user_name is not None:
                 record_user_name(job.document_id, user_name)
             if work.is_model_automatic:

@@ -16,7 +16,7 @@ from gateway.http.forms import Fields
 from gateway.http.threads import run_in
 from gateway.http.uploads import RefusedFile, Upload, UploadReceiver
 from gateway.resource import Service
-from gateway.v1.documents.resource import accept_upload, first_step, uploaded_fields
+from gateway.v1.documents.resource import accept_document, first_step, uploaded_fields
 from gateway.v1.documents.submission import FIELDS, SubmissionValidator, text_size
 from models.jobs.records import Accepted
 
@@ -59,7 +59,7 @@ class FileSubmitter(Service):
 
     def _accept(self, submission: Submission, upload: Upload, initiator: str) -> Accepted:
         store, quotas = self._store, self._settings.storage_quotas
-        return accept_upload(submission, upload, store, quotas, initiator=initiator, now=self._clock())
+        return accept_document(submission, upload, store, quotas, initiator=initiator, now=self._clock())
 
 
 def _fields_of(upload: Upload, *, is_alone: bool) -> dict[str, Any]:

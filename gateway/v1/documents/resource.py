@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Mapping
 from contextlib import nullcontext
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any, Final
 from uuid import UUID
 
@@ -187,21 +188,9 @@ class Documents(Resource):
             # A key stands for one request. One that named the document stays in use after its row has expired.
             is_key_in_use = key_id is not None and (not is_new_key or key_id == submission.document_uuid)
             corrects = Corrects.NEVER if is_key_in_use else Corrects.ALWAYS
-            if upload is None:
-                due_at = now + FIRST_CHECK_DELAY
-                accepted = accept_submission(
-                    submission,
-                    initiator=initiator,
-                    now=now,
-                    due_at=due_at,
-                    token=initiator,
-                    quotas=quotas,
-                    corrects=corrects,
-                )
-            else:
-                accepted = accept_upload(
-                    submission, upload, self._store, quotas, initiator=initiator, now=now, corrects=corrects
-                )
+            accepted = accept_document(
+                submission, upload, self._store, quotas, initiator=initiator, now=now, corrects=corrects
+            )
             if submission.upload_local and not accepted.created:
                 accepted = self._upload_repeated(submission, accepted, initiator, now)
             job_id, state = response_for_key(key_id, accepted, is_new_key=is_new_key)
@@ -284,9 +273,9 @@ def _record_repeat(req: falcon.asgi.Request, submission: Submission, job: Job, n
     record_repeat(job, caller, now, chosen_id)
 
 
-def accept_upload(
+def accept_document(
     submission: Submission,
-    upload: Upload,
+    upload: Upload | None,
     store: Store,
     quotas: StorageQuotas,
     *,
@@ -295,7 +284,7 @@ def accept_upload(
     user_metadata: Mapping[str, str] | None = None,
     corrects: Corrects = Corrects.ALWAYS,
 ) -> Accepted:
-    """Accept a submission and move its staged file into place, or do neither. `initiator` is the token's name.
+    """Accept a submission and move its staged file, if any, into place, or do neither. `initiator` is the token's name.
 
     The move happens between the insert, which only one submission per `document_id` survives, and the commit. An
     earlier submission therefore keeps its file, and no job exists without one. A caller with a transaction of its own
@@ -306,18 +295,21 @@ def accept_upload(
         StorageQuotaExceeded: the file does not fit in the tenant's quota.
         StoreUnavailable: the database or the store is unavailable.
     """
+    accept = partial(
+        accept_submission,
+        submission,
+        initiator=initiator,
+        now=now,
+        due_at=now + FIRST_CHECK_DELAY,
+        user_metadata=user_metadata,
+        token=initiator,
+        quotas=quotas,
+        corrects=corrects,
+    )
+    if upload is None:
+        return accept()
     with upload.placing(store, submission, quotas), transaction():
-        accepted = accept_submission(
-            submission,
-            initiator=initiator,
-            now=now,
-            due_at=now + FIRST_CHECK_DELAY,
-            content=upload.content,
-            user_metadata=user_metadata,
-            token=initiator,
-            quotas=quotas,
-            corrects=corrects,
-        )
+        accepted = accept(content=upload.content)
         if accepted.created:
             upload.move(store, upload_path(accepted.job.document))
     return accepted
