@@ -258,12 +258,14 @@ def _estimate_job_replay(queue: str, job_id: UUID) -> ReplayEstimate:
     )
 
 
-class DeadLetterList(Resource):
-    """``GET /v1/dead-letters``."""
-
+class _DeadLetterResource(Resource):
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
         self._service = DeadLetterService(dependencies)
+
+
+class DeadLetterList(_DeadLetterResource):
+    """``GET /v1/dead-letters``."""
 
     @requires(TokenScope.ADMIN)
     @operation("listDeadLetters", {200: json_response(DeadLettersResponse)}, errors=(400,), parameters=[LIMIT.openapi])
@@ -280,12 +282,8 @@ class DeadLetterList(Resource):
         resp.media = await run_in(self._pool, self._service.list, LIMIT.parse(req))
 
 
-class DeadLetterItem(Resource):
+class DeadLetterItem(_DeadLetterResource):
     """``GET``, ``DELETE /v1/dead-letters/{letter_id}``."""
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        super().__init__(dependencies)
-        self._service = DeadLetterService(dependencies)
 
     @requires(TokenScope.ADMIN)
     @operation("getDeadLetter", {200: json_response(DeadLetterDetailResponse)}, errors=(404,))
@@ -312,12 +310,8 @@ class DeadLetterItem(Resource):
         resp.media = await run_in(self._pool, self._service.drop, letter_id, bearer_of(req))
 
 
-class DeadLetterReplay(Resource):
+class DeadLetterReplay(_DeadLetterResource):
     """``POST /v1/dead-letters/{letter_id}/replay``."""
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        super().__init__(dependencies)
-        self._service = DeadLetterService(dependencies)
 
     @requires(TokenScope.ADMIN)
     @operation("replayDeadLetter", {202: json_response(DeadLetterResponse)}, errors=(400, 404, 413, 422))

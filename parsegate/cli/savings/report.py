@@ -250,21 +250,17 @@ def _not_counted(estimate: Estimate) -> Iterator[str]:
             f"Left out {pluralize(len(inventory.copies), 'duplicate file')}. "
             "LlamaParse serves an identical request free for 48 hours, so that is not counted as a saving."
         )
-    if inventory.encoded_text:
-        yield _wrap(
-            f"Left out {pluralize(len(inventory.encoded_text), 'file')} that the local parser reads for free, "
-            f"because {WHY_NOT_UPLOADED}. That is not counted as a saving."
-        )
-    if inventory.non_documents:
-        yield _wrap(
-            f"Left out {pluralize(len(inventory.non_documents), 'file')} that the local parser reads for free, "
-            f"because {WHAT_IS_NO_DOCUMENT} is not uploaded. That is not counted as a saving."
-        )
-    if inventory.long_sheets:
-        yield _wrap(
-            f"Left out {pluralize(len(inventory.long_sheets), 'file')} that the local parser reads for free, "
-            f"because {WHY_NOT_BOUGHT}. That is not counted as a saving."
-        )
+    local_files = (
+        (inventory.encoded_text, WHY_NOT_UPLOADED),
+        (inventory.non_documents, f"{WHAT_IS_NO_DOCUMENT} is not uploaded"),
+        (inventory.long_sheets, WHY_NOT_BOUGHT),
+    )
+    for names, reason in local_files:
+        if names:
+            yield _wrap(
+                f"Left out {pluralize(len(names), 'file')} that the local parser reads for free, "
+                f"because {reason}. That is not counted as a saving."
+            )
     if inventory.left_out:
         yield f"Left out {pluralize(len(inventory.left_out), 'file')} that cannot be priced:"
         yield from describe_left_out(inventory.left_out)
