@@ -57,15 +57,9 @@ def print_job_list(jobs: Sequence[Job], *, with_tenant: bool = False) -> None:
 
 
 def print_jobs(jobs: Sequence[Job]) -> None:
-    """Print jobs from the API as a table."""
-    console = _console()
-    console.print(job_table(jobs, console))
-
-
-def job_table(jobs: Sequence[Job], console: Console) -> Table:
-    """Build the widest job table that fits the console, wrapping file names as a last resort."""
+    """Print jobs from the API as the widest table that fits the console, wrapping file names as a last resort."""
     choices = _column_choices(_COLUMNS, optional=("seconds", "tier", "dollars", "provenance", "credits"))
-    return _first_that_fits((_job_table(jobs, headings) for headings in choices), console)
+    print_widest(_job_table(jobs, headings) for headings in choices)
 
 
 def job_notes(jobs: Sequence[Job]) -> Iterator[str]:
@@ -92,7 +86,10 @@ def print_table(table: Table) -> None:
 def print_widest(tables: Iterable[Table]) -> None:
     """Print the first table that fits the console, or the last if none does."""
     console = _console()
-    console.print(_first_that_fits(tables, console))
+    for table in tables:
+        if _fits(table, console):
+            break
+    console.print(table)
 
 
 def text_table(*headings: str) -> Table:
@@ -119,14 +116,6 @@ def _column_choices(headings: Collection[str], optional: Sequence[str]) -> Itera
     """Yield all the headings, and then what remains as each optional one is dropped in turn."""
     for count in range(len(optional) + 1):
         yield [heading for heading in headings if heading not in optional[:count]]
-
-
-def _first_that_fits(tables: Iterable[Table], console: Console) -> Table:
-    table = Table()
-    for table in tables:
-        if _fits(table, console):
-            break
-    return table
 
 
 def _fits(table: Table, console: Console) -> bool:

@@ -35,7 +35,7 @@ from gateway.http.spool import Spool
 from gateway.http.threads import run_in
 from gateway.v1.documents.submission import FIELDS, FILE, form_fields, json_fields
 from llamaparse.file_names import upload_name
-from models.storage.store import CHUNK_BYTES, Store
+from models.storage.store import Store
 from parsegate_local.file_types.non_documents import detect_non_document
 from parsegate_local.file_types.size_limit import size_refusal
 from parsegate_local.pool import MAX_CHILDREN, ParserPool
@@ -347,11 +347,8 @@ class PageCounter:
 
 
 def _hash_of(file: IO[bytes]) -> str:
-    digest = hashlib.sha256()
     file.seek(0)
-    while chunk := file.read(CHUNK_BYTES):
-        digest.update(chunk)
-    return digest.hexdigest()
+    return hashlib.file_digest(file, "sha256").hexdigest()  # type: ignore[call-overload, no-any-return]
 
 
 def declared_counts(body: Mapping[str, object]) -> Sequence[Counted]:

@@ -8,7 +8,7 @@ from typing import Any
 import click
 
 from domain.config.storage_quotas import format_size
-from parsegate.cli.connection import call, connect
+from parsegate.cli.connection import call_once
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.output import print_result
 
@@ -21,8 +21,7 @@ def storage(as_json: bool) -> None:
 
     Example: parsegate storage
     """
-    with connect() as client:
-        response = call(client, "GET", "/v1/storage")
+    response = call_once("GET", "/v1/storage")
     print_result(response, _print_storage, as_json=as_json)
 
 

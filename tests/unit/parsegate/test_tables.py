@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import io
 import re
+from contextlib import redirect_stdout
 from typing import Any
 
 import pytest
-from rich.console import Console
 
-from parsegate.cli.tables import job_notes, job_table, print_job_list
+from parsegate.cli.tables import job_notes, print_job_list, print_jobs
 
 
 def job(filename: str, **overrides: Any) -> dict[str, Any]:
@@ -32,10 +32,10 @@ def job(filename: str, **overrides: Any) -> dict[str, Any]:
 
 
 def printed(width: int, *jobs: dict[str, Any]) -> list[str]:
-    console = Console(file=io.StringIO(), width=width)
-    console.print(job_table(jobs, console))
-    assert isinstance(console.file, io.StringIO)
-    return [line.rstrip() for line in console.file.getvalue().splitlines() if line.strip()]
+    with pytest.MonkeyPatch.context() as patch, redirect_stdout(io.StringIO()) as output:
+        patch.setenv("COLUMNS", str(width))
+        print_jobs(jobs)
+    return [line.rstrip() for line in output.getvalue().splitlines() if line.strip()]
 
 
 @pytest.mark.parametrize("width", [40, 60, 80, 100, 160])
