@@ -23,7 +23,7 @@ from gateway.dashboard.html import render, send_html
 from gateway.dashboard.job.routes import job_routes
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.bulk import BulkAction
-from gateway.dashboard.joblist.page import JobsPage, UploadPage, search_limit
+from gateway.dashboard.joblist.page import JobsPage, UploadPage
 from gateway.dashboard.login_redirect import MISSED_MESSAGES, safe_next_path
 from gateway.dashboard.money import BUDGETS_PATH
 from gateway.dashboard.money_pages import BudgetsPage
@@ -45,6 +45,7 @@ from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.http.urls import path_prefix
 from gateway.resource import Resource, requires
+from gateway.v1.documents.filters import MAX_CONCURRENT_SEARCHES
 from gateway.v1.documents.retry_quote import RetryQuotes
 from gateway.v1.money.page_counts import PageCounter
 from gateway.v1.money.usage import MAX_CONCURRENT_REPORTS
@@ -67,7 +68,8 @@ def dashboard_routes(
     dependencies: Dependencies, sessions: Sessions, rejections: RejectionLog, counting: PageCounter
 ) -> dict[str, Resource]:
     """Return the dashboard's resources by URI template."""
-    searches = search_limit()
+    # A text search may scan every filename, and so block other requests.
+    searches = asyncio.Semaphore(MAX_CONCURRENT_SEARCHES)
     reports = asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
     dead_letters = DeadLetterCount(dependencies)
     savings = HourlySavings()

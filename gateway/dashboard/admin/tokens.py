@@ -240,10 +240,6 @@ def _expiry_text(token: Token, formatter: Formatter) -> str:
     return "" if token.expires_at is None else f"{token.expires_at.astimezone(formatter.zone):%Y-%m-%d %H:%M}"
 
 
-def _budget_key(name: str, period: Period) -> BudgetKey:
-    return BudgetKey(BudgetScope.TOKEN, period, name)
-
-
 def _form_loader(fields: Mapping[str, str]) -> PageLoader:
     return lambda _, formatter: {
         "fields": fields,
@@ -256,7 +252,8 @@ def _form_loader(fields: Mapping[str, str]) -> PageLoader:
 def _token_loader(token_id: UUID, fields: Mapping[str, str]) -> PageLoader:
     def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         token = get_token(token_id)
-        balances = find_balances([_budget_key(token.name, period) for period in Period], formatter.now, formatter.zone)
+        keys = [BudgetKey(BudgetScope.TOKEN, period, token.name) for period in Period]
+        balances = find_balances(keys, formatter.now, formatter.zone)
         return {
             "token": TokenView.from_token(token, formatter),
             "access": describe_access(token),

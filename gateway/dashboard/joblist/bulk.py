@@ -104,7 +104,11 @@ class BulkAction(Page):
         await self._render_page(req, resp, "joblist/review.html", load)
 
     def _find_matches(self, action: Action, search: Mapping[str, str], bearer: Bearer) -> list[UUID]:
-        return _matches(action, search, Viewer(bearer), Formatter.at(self._clock(), self._settings))
+        """Find the jobs of a search that the action applies to, and one more than `MAX_JOBS` if there are more."""
+        filters = job_filter(search, Viewer(bearer), Formatter.at(self._clock(), self._settings))
+        states = sorted(ELIGIBLE[action].intersection(filters.states or JobState), key=str)
+        filters = replace(filters, states=states, latest=action is Action.RETRY)
+        return [job.job_id for job in list_jobs(filters, MAX_JOBS + 1)]
 
     async def _quote(self, jobs: Sequence[Job], bearer: Bearer) -> tuple[list[RetryQuote], list[ActionResult]]:
         """Price each job's retry, or say why there can be none."""
@@ -142,14 +146,6 @@ def _selected(fields: Mapping[str, str]) -> dict[UUID, str]:
         return {UUID(name.removeprefix(JOB_FIELD)): fields[name] for name in fields if name.startswith(JOB_FIELD)}
     except ValueError:
         raise Problem(400, "malformed_form", "The form data is invalid. Reload the page and try again.") from None
-
-
-def _matches(action: Action, search: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> list[UUID]:
-    """Find the jobs of a search that the action applies to, and one more than `MAX_JOBS` if there are more."""
-    filters = job_filter(search, viewer, formatter)
-    states = sorted(ELIGIBLE[action].intersection(filters.states or JobState), key=str)
-    filters = replace(filters, states=states, latest=action is Action.RETRY)
-    return [job.job_id for job in list_jobs(filters, MAX_JOBS + 1)]
 
 
 def _find_eligible(action: Action, job_ids: Sequence[UUID], bearer: Bearer) -> tuple[list[Job], list[ActionResult]]:

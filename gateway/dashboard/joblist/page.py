@@ -24,7 +24,7 @@ from gateway.dashboard.money import Formatter, Viewer
 from gateway.dependencies import Dependencies
 from gateway.http.forms import Fields
 from gateway.resource import requires
-from gateway.v1.documents.filters import MAX_CONCURRENT_SEARCHES, decode_cursor, encode_cursor
+from gateway.v1.documents.filters import decode_cursor, encode_cursor
 from models.admin.tokens import TokenScope
 from models.jobs.listing import list_jobs
 
@@ -116,11 +116,6 @@ def _upload_form(chosen: Fields, mode: Mode, formatter: Formatter) -> dict[str, 
         "is_local": mode is Mode.LOCAL,
         "max_files": MAX_FILES,
     }
-
-
-def search_limit() -> asyncio.Semaphore:
-    """Create the limit on concurrent text searches. One may scan every filename, and so block other requests."""
-    return asyncio.Semaphore(MAX_CONCURRENT_SEARCHES)
 
 
 def _summary(outcomes: Sequence[ActionResult]) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from parsegate.cli.local_mode import record_choices
 from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.parse.kept_local.local_only import contents_outside_run, file_hashes
 from parsegate.cli.parse.plan.planner import Version
-from parsegate.cli.parse.record.manifest import Entry, Manifest
+from parsegate.cli.parse.record.manifest import Manifest
 from parsegate.cli.parse.server.interface import Server
 
 
@@ -58,15 +58,12 @@ class LocalChoices:
 
     def has_paid_result(self, item: Input) -> bool:
         """Whether the output folder has a paid result of the input as it is now."""
-        entry = self._entry(item)
+        entry = self.manifest.by_source(item.source)
         return entry is not None and entry.is_paid and entry.content == self.versions[item].content
 
     def _is_remembered(self, item: Input) -> bool:
         """Whether the record has the input, or the server has the earlier version that this folder has parsed."""
         if self.manifest.local_choices.covers(item.source, item.label, self.versions[item].content):
             return True
-        entry = self._entry(item)
+        entry = self.manifest.by_source(item.source)
         return entry is not None and not entry.is_paid and entry.content in self.on_server
-
-    def _entry(self, item: Input) -> Entry | None:
-        return self.manifest.by_source(item.source)
