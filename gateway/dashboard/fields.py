@@ -26,11 +26,11 @@ def parse_name(label: str, text: str) -> str:
     return name
 
 
-def parse_user(label: str, text: str) -> CallerId:
+def parse_user(text: str) -> CallerId:
     try:
         return parse_caller_id(text.strip())
     except ValueError:
-        raise RequestRejected(f"{label} must be {ID_RULE}.") from None
+        raise RequestRejected(f"The user id must be {ID_RULE}.") from None
 
 
 def parse_choice(label: str, text: str, choices: type[E]) -> E:

@@ -338,7 +338,7 @@ def budget_views(balances: Sequence[Balance], viewer: Viewer, formatter: Formatt
 
 
 def budget_view(
-    balance: Balance, forecast: Forecast, formatter: Formatter, *, waiting: int = 0, has_ended: bool = False
+    balance: Balance, forecast: Forecast, formatter: Formatter, *, waiting: int, has_ended: bool
 ) -> BudgetView:
     """Format a budget. `has_ended` means that its token is revoked or expired."""
     thresholds = formatter.settings.thresholds

@@ -34,13 +34,13 @@ def is_internal(path: Path, data_dir: Path) -> bool:
     )
 
 
-def wait_for_lock(file: TextIO, on_wait: Callable[[], None], kind: int = fcntl.LOCK_EX) -> None:
+def wait_for_lock(file: TextIO, on_wait: Callable[[], None]) -> None:
     """Lock a file until it is closed. Call `on_wait` first if another process is in the way."""
     try:
-        fcntl.flock(file, kind | fcntl.LOCK_NB)
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         on_wait()
-        fcntl.flock(file, kind)
+        fcntl.flock(file, fcntl.LOCK_EX)
 
 
 def with_secret_key(settings: Settings) -> Settings:

@@ -177,7 +177,7 @@ def _parse_key(fields: Mapping[str, str], checks: FieldChecks) -> BudgetKey:
         scope = parse_choice("Applies to", fields.get("scope", ""), BudgetScope)
     if scope is BudgetScope.USER:
         with checks.field("subject"):
-            user_id = parse_user("The user id", subject)
+            user_id = parse_user(subject)
         with checks.field("tenant"):
             tenant = tenant and parse_name("The user's tenant", tenant)
     elif scope.has_subject:

@@ -134,7 +134,7 @@ class NewTokenPage(Page):
         with checks.field("tenant"):
             tenant = parse_name("The tenant", given.get("tenant", DEFAULT_TENANT))
         with checks.field("user"):
-            user = parse_user("The user id", given["user"]) if "user" in given else None
+            user = parse_user(given["user"]) if "user" in given else None
             if checks.passed("tenant"):
                 check_granted_user(bearer, None if user is None else internal_id(tenant, user))
         is_private = False
