@@ -5,28 +5,21 @@ from __future__ import annotations
 import falcon
 import falcon.asgi
 
-from llamaparse.simulator.api.http import read_json, send_json
+from llamaparse.simulator.api.http import Resource, read_json, send_json
 from llamaparse.simulator.errors import validation_error
 from llamaparse.simulator.faults import FAULTS
-from llamaparse.simulator.simulator import Simulator
 
 Request = falcon.asgi.Request
 Response = falcon.asgi.Response
 
 
-class Stats:
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
-
+class Stats(Resource):
     async def on_get(self, _req: Request, resp: Response) -> None:
         send_json(resp, self._simulator.stats())
 
 
-class FaultRates:
+class FaultRates(Resource):
     """GET returns all fault rates. PUT changes the given ones and returns all."""
-
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
 
     async def on_get(self, _req: Request, resp: Response) -> None:
         send_json(resp, self._simulator.faults.rates)
@@ -44,11 +37,8 @@ class FaultRates:
         send_json(resp, self._simulator.faults.rates)
 
 
-class Pause:
+class Pause(Resource):
     """PUT keeps new jobs pending, as at a provider with a backlog. DELETE starts them."""
-
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
 
     async def on_put(self, _req: Request, resp: Response) -> None:
         self._simulator.jobs.unpaused.clear()
@@ -59,31 +49,22 @@ class Pause:
         send_json(resp, {"paused": False})
 
 
-class Reset:
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
-
+class Reset(Resource):
     async def on_post(self, _req: Request, resp: Response) -> None:
         await self._simulator.reset()
         send_json(resp, {"reset": True})
 
 
-class ExpireLinks:
+class ExpireLinks(Resource):
     """POST makes every link issued so far return 403. Fetching the job again gives new links."""
-
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
 
     async def on_post(self, _req: Request, resp: Response) -> None:
         self._simulator.links.expire_all()
         send_json(resp, {"expired": True})
 
 
-class ForgetJobs:
+class ForgetJobs(Resource):
     """POST makes every existing job return 404 and empties the cache."""
-
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
 
     async def on_post(self, _req: Request, resp: Response) -> None:
         self._simulator.jobs.forget_all()

@@ -11,21 +11,18 @@ from typing import Final
 import falcon
 import falcon.asgi
 
+from llamaparse.simulator.api.http import Resource
 from llamaparse.simulator.api.network_faults import Connection, client_connection
 from llamaparse.simulator.errors import INTERNAL, ApiError
 from llamaparse.simulator.provider.links import PREFIX
 from llamaparse.simulator.results.blob import CHUNK_BYTES, Blob
-from llamaparse.simulator.simulator import Simulator
 
 REDIRECT_PREFIX: Final = "moved/"
 """Prefix of the path that the fault `download-redirect` sends a client to."""
 
 
-class Downloads:
+class Downloads(Resource):
     """Serves ``results/{job_id}/{name}`` and ``files/{file_id}``."""
-
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, path: str) -> None:
         simulator, fires = self._simulator, self._simulator.faults.fires

@@ -11,12 +11,19 @@ import falcon
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field
 
-from llamaparse.simulator.api.http import list_param, page_size_param, paginate_rows, read_json, send_json, validate
+from llamaparse.simulator.api.http import (
+    Resource,
+    list_param,
+    page_size_param,
+    paginate_rows,
+    read_json,
+    send_json,
+    validate,
+)
 from llamaparse.simulator.api.uploads import Form, read_form
 from llamaparse.simulator.api.views import file_view, format_timestamp
 from llamaparse.simulator.errors import INTERNAL, TOO_MANY_REQUESTS, ApiError, validation_error
 from llamaparse.simulator.provider.files import StoredFile
-from llamaparse.simulator.simulator import Simulator
 
 PURPOSES: Final = ("user_data", "parse", "extract", "split", "classify", "sheet", "agent_app")
 """SDK, `FileCreateParams.purpose`."""
@@ -57,10 +64,7 @@ class FileQuery(BaseModel):
     page_token: str | None = None
 
 
-class Files:
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
-
+class Files(Resource):
     async def on_post(self, req: Request, resp: Response) -> None:
         simulator = self._simulator
         if not simulator.may_upload(req.context.project_id):
@@ -97,11 +101,8 @@ class Files:
         send_json(resp, _page_view(files, order_by, size, req.get_param("page_token"), "query"))
 
 
-class FilesQuery:
+class FilesQuery(Resource):
     """Deprecated by the provider in favour of the list, and still called by older clients."""
-
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
 
     async def on_post(self, req: Request, resp: Response) -> None:
         settings, data = self._simulator.settings, await read_json(req)
@@ -114,10 +115,7 @@ class FilesQuery:
         send_json(resp, _page_view(files, None, size, query.page_token, "body"))
 
 
-class FileItem:
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
-
+class FileItem(Resource):
     async def on_get(self, req: Request, resp: Response, file_id: str) -> None:
         send_json(resp, file_view(self._simulator.files.get(file_id, req.context.project_id)))
 
@@ -126,10 +124,7 @@ class FileItem:
         resp.status = falcon.HTTP_204
 
 
-class FileContent:
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
-
+class FileContent(Resource):
     async def on_get(self, req: Request, resp: Response, file_id: str) -> None:
         file = self._simulator.files.get(file_id, req.context.project_id)
         lifetime = req.get_param("expires_at_seconds")
@@ -164,6 +159,4 @@ def _page_view(
         rank = {file.id: len(ranked) - index for index, file in enumerate(ranked)}
     else:
         ranked, rank = list(files), {file.id: file.sequence for file in files}
-    page = paginate_rows(ranked, lambda file: rank[file.id], size, token, location)
-    rows = [file_view(file) for file in page.items]
-    return {"items": rows, "next_page_token": page.next_page_token, "total_size": None}
+    return paginate_rows(ranked, file_view, lambda file: rank[file.id], size, token, location)

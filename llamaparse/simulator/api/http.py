@@ -6,18 +6,25 @@ import base64
 import json
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Final, Generic, NoReturn, TypeVar
+from typing import Final, NoReturn, TypeVar
 
 import falcon
 import falcon.asgi
 from pydantic import TypeAdapter, ValidationError
 
 from llamaparse.simulator.errors import ApiError, validation_error
+from llamaparse.simulator.simulator import Simulator
 
 T = TypeVar("T")
 MAX_JSON_BYTES: Final = 1024 * 1024
+
+
+class Resource:
+    """The handlers of one route, which serve a simulator's state."""
+
+    def __init__(self, simulator: Simulator) -> None:
+        self._simulator = simulator
 
 
 def send_json(resp: falcon.asgi.Response, value: object, status: int = 200) -> None:
@@ -92,16 +99,15 @@ def datetime_param(req: falcon.asgi.Request, name: str) -> datetime | None:
     return parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)
 
 
-@dataclass(frozen=True)
-class ListPage(Generic[T]):
-    items: Sequence[T]
-    next_page_token: str | None
-
-
 def paginate_rows(
-    rows: Sequence[T], sequence: Callable[[T], int], size: int, token: str | None, location: str = "query"
-) -> ListPage[T]:
-    """Return one page of rows that are sorted newest first.
+    rows: Sequence[T],
+    view: Callable[[T], object],
+    sequence: Callable[[T], int],
+    size: int,
+    token: str | None,
+    location: str = "query",
+) -> dict[str, object]:
+    """Render one page of rows that are sorted newest first.
 
     The token identifies the previous page's last row rather than an offset, so new rows do not shift pages.
 
@@ -112,10 +118,10 @@ def paginate_rows(
         last = _decode_page_token(token, location)
         rows = [row for row in rows if sequence(row) < last]
     page = rows[:size]
-    has_more = len(rows) > size
-    return ListPage(
-        page, base64.urlsafe_b64encode(f"before:{sequence(page[-1])}".encode()).decode() if has_more else None
-    )
+    next_token = None
+    if len(rows) > size:
+        next_token = base64.urlsafe_b64encode(f"before:{sequence(page[-1])}".encode()).decode()
+    return {"items": [view(row) for row in page], "next_page_token": next_token, "total_size": None}
 
 
 def _decode_page_token(token: str, location: str) -> int:

@@ -13,6 +13,7 @@ import falcon.asgi
 
 from llamaparse.simulator.api.expansions import render_expansions, validate_expansions
 from llamaparse.simulator.api.http import (
+    Resource,
     datetime_param,
     decode_json,
     list_param,
@@ -163,9 +164,7 @@ class ParseJobs:
         settings, job_filter = self._simulator.settings, JobFilter.from_request(req)
         rows = [job for job in self._simulator.jobs.list_for_project(req.context.project_id) if job_filter.matches(job)]
         size = page_size_param(req, settings.page_size, settings.max_page_size)
-        page = paginate_rows(rows, lambda job: job.sequence, size, req.get_param("page_token"))
-        rows_view = [job_view(job) for job in page.items]
-        send_json(resp, {"items": rows_view, "next_page_token": page.next_page_token, "total_size": None})
+        send_json(resp, paginate_rows(rows, job_view, lambda job: job.sequence, size, req.get_param("page_token")))
 
 
 class ParseUpload:
@@ -195,10 +194,7 @@ class ParseUpload:
         return params
 
 
-class ParseJob:
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
-
+class ParseJob(Resource):
     async def on_get(self, req: Request, resp: Response, job_id: str) -> None:
         simulator = self._simulator
         job = simulator.jobs.get(job_id, req.context.project_id)
@@ -224,10 +220,7 @@ class ParseJob:
         send_json(resp, {"id": job.id, "project_id": job.project_id})
 
 
-class ParseCancel:
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
-
+class ParseCancel(Resource):
     async def on_post(self, req: Request, resp: Response, job_id: str) -> None:
         self._simulator.tally.cancel_requests += 1
         job = self._simulator.jobs.get(job_id, req.context.project_id)
