@@ -6,7 +6,7 @@ import io
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import BinaryIO, Final, cast
@@ -254,10 +254,8 @@ class ApiSession:
             extensions={"timeout": self._timeout, "deadline_s": call.deadline_s, "until": call.until},
         )
         response = (self._paid_transport if call.paid else self._transport).handle_request(request)
-        try:
+        with closing(response):
             return read_response(response, call.limit_bytes, policy)
-        finally:
-            response.close()
 
     def policy(self, call: Call) -> ResponsePolicy:
         """The policy for interpreting a call's response."""

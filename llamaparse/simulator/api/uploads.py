@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from typing import Final
 
@@ -50,7 +49,7 @@ async def read_form(req: falcon.asgi.Request, store: FileStore, max_file_bytes: 
     try:
         async for part in await req.get_media():
             if part.name == "file" and not files:
-                files.append((_base_name(part), await store.spool(_chunks(part))))
+                files.append((_base_name(part), await store.spool(part.stream)))
             else:
                 fields[part.name or ""] = await part.get_data()
         complete = True
@@ -66,11 +65,6 @@ async def read_form(req: falcon.asgi.Request, store: FileStore, max_file_bytes: 
         raise _no_file_error()
     filename, file = files[0]
     return Form(fields, file, filename)
-
-
-async def _chunks(part: BodyPart) -> AsyncIterator[bytes]:
-    async for chunk in part.stream:
-        yield chunk
 
 
 def _base_name(part: BodyPart) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
@@ -196,17 +197,11 @@ def _pdf_pages(document: Any, numbers: Iterator[int]) -> Iterator[Page]:
 def _pdf_page(document: Any, number: int) -> Page:
     """Read one page. The caller holds the PDFium lock, which destructors need too, so close everything here."""
     try:
-        page = document[number - 1]
-        try:
+        with closing(document[number - 1]) as page:
             width, height = page.get_size()
-            textpage = page.get_textpage()
-            try:
+            with closing(page.get_textpage()) as textpage:
                 raw: str = textpage.get_text_range()
-            finally:
-                textpage.close()
             object_types = {item.type for item in page.get_objects(max_depth=1)}
-        finally:
-            page.close()
     except pypdfium2.PdfiumError as error:
         return Page(number, error=f"the page is damaged: {error}")
     # U+FFFE is how PDFium reports a hyphen at the end of a line.

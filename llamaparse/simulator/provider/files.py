@@ -7,7 +7,7 @@ import mimetypes
 import shutil
 import tempfile
 import uuid
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path, PurePosixPath
@@ -61,7 +61,7 @@ class FileStore:
     def __len__(self) -> int:
         return len(self._files)
 
-    async def spool(self, chunks: AsyncIterator[bytes]) -> SpooledFile:
+    async def spool(self, chunks: AsyncIterable[bytes]) -> SpooledFile:
         """Write the chunks to a new temporary file.
 
         Raises:
@@ -70,7 +70,8 @@ class FileStore:
         if self._folder is None:
             self._folder = Path(tempfile.mkdtemp(prefix="parsegate-simulator-"))
         path = self._folder / uuid.uuid4().hex
-        digest, size, complete = hashlib.sha256(), 0, False
+        digest = hashlib.sha256()
+        size = 0
         try:
             with path.open("wb") as file:
                 async for chunk in chunks:
@@ -79,10 +80,9 @@ class FileStore:
                         raise FileTooLarge
                     digest.update(chunk)
                     file.write(chunk)
-            complete = True
-        finally:
-            if not complete:
-                path.unlink(missing_ok=True)
+        except BaseException:
+            path.unlink(missing_ok=True)
+            raise
         return SpooledFile(path, size, digest.hexdigest())
 
     def add(
@@ -127,11 +127,7 @@ class FileStore:
 
     def list_for_project(self, project_id: str) -> list[StoredFile]:
         """Return a project's files, newest first."""
-        return sorted(
-            (file for file in self._files.values() if file.project_id == project_id),
-            key=lambda file: file.sequence,
-            reverse=True,
-        )
+        return [file for file in reversed(self._files.values()) if file.project_id == project_id]
 
     def delete(self, file: StoredFile) -> None:
         """Delete a file. A job that has not opened it yet will fail."""
