@@ -65,13 +65,8 @@ def remaining_pages_warning(remaining: PageSet) -> str:
 
 def page_ranges(numbers: Sequence[int]) -> list[str]:
     """Page numbers as the ranges that `target_pages` takes: 1, 2, 3 and 7 become ``["1-3", "7"]``."""
-    ranges: list[tuple[int, int]] = []
-    for number in sorted(set(numbers)):
-        if ranges and ranges[-1][1] == number - 1:
-            ranges[-1] = (ranges[-1][0], number)
-        else:
-            ranges.append((number, number))
-    return [str(first) if first == last else f"{first}-{last}" for first, last in ranges]
+    pages = PageSet.joining((number, number) for number in numbers)
+    return [str(PageSet((span,))) for span in pages.spans]
 
 
 def _truncation_warning(parsed_pages: int | None) -> str:

@@ -76,10 +76,7 @@ def overlay(layers: Sequence[Mapping[Provenance, PageSet]]) -> dict[Provenance, 
 
 def union(pages: Mapping[Provenance, PageSet]) -> PageSet:
     """The pages of every provenance."""
-    numbers = PageSet()
-    for of_provenance in pages.values():
-        numbers |= of_provenance
-    return numbers
+    return PageSet.joining(span for numbers in pages.values() for span in numbers.spans)
 
 
 def pages_to_add(
