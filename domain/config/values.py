@@ -148,20 +148,17 @@ def _has_valid_port(url: str) -> bool:
 
 def parse_directories(text: object) -> object:
     parts = split_commas(text)
-    for part in parts if isinstance(parts, list) else []:
-        if _S3_PREFIX.fullmatch(str(part)):
-            continue
-        if not Path(part).is_absolute():
-            raise ValueError(
-                "must list absolute directory paths or S3 prefixes, such as /srv/files or s3://bucket/inbox"
-            )
-        if not Path(part).is_dir():
-            raise ValueError(f"the directory {part[:200]} does not exist")
-    return (
-        [part if _S3_PREFIX.fullmatch(str(part)) else Path(part) for part in parts]
-        if isinstance(parts, list)
-        else parts
-    )
+    return [_parse_directory(part) for part in parts] if isinstance(parts, list) else parts
+
+
+def _parse_directory(part: str) -> Path | str:
+    if _S3_PREFIX.fullmatch(str(part)):
+        return part
+    if not Path(part).is_absolute():
+        raise ValueError("must list absolute directory paths or S3 prefixes, such as /srv/files or s3://bucket/inbox")
+    if not Path(part).is_dir():
+        raise ValueError(f"the directory {part[:200]} does not exist")
+    return Path(part)
 
 
 def parse_hex_keys(text: object) -> tuple[SecretStr, ...]:
