@@ -16,13 +16,13 @@ import xlrd
 from domain.job.documents import PageCount
 from parsegate_local.estimates.layout import Layout, slide_count
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
-from parsegate_local.office.binary.word_text import text_pieces
+from parsegate_local.office.binary.slide_records import read_record, record_starts
+from parsegate_local.office.binary.word_text import table_name, text_pieces
 
 _PAGE_COUNT_PROPERTY: Final = 14
 _SLIDE_RECORD: Final = 1006
 _WORD_97: Final = 0xC0
 _ENCRYPTED: Final = 0x0100
-_SECOND_TABLE: Final = 0x0200
 _PAGE_BREAK_BEFORE: Final = b"\x07\x24\x01"
 _FORMAT_PAGE_BYTES: Final = 512
 _FIELD_CODE: Final = re.compile("\x13[^\x13-\x15]*")
@@ -58,12 +58,7 @@ def _estimate_excel(stream: bytes) -> PageCount | None:
 
 
 def _count_slides(stream: bytes) -> int:
-    slides = offset = 0
-    while offset + 8 <= len(stream):
-        kind, length = struct.unpack_from("<HI", stream, offset + 2)
-        slides += kind == _SLIDE_RECORD
-        offset += 8 + length
-    return slides
+    return sum(read_record(stream, start)[0] == _SLIDE_RECORD for start in record_starts(stream))
 
 
 def _estimate_word(ole: olefile.OleFileIO) -> PageCount | None:
@@ -75,7 +70,7 @@ def _estimate_word(ole: olefile.OleFileIO) -> PageCount | None:
     if version < _WORD_97:
         text = stream[text_start:text_end].decode("latin-1")
     else:
-        table = ole.openstream("1Table" if flags & _SECOND_TABLE else "0Table").read()
+        table = ole.openstream(table_name(stream)).read()
         text = "".join(piece.text(stream) for piece in text_pieces(stream, table))
         layout.declared_pages = _count_page_starts(stream, table)
     for piece in _CONTROL.split(_FIELD_CODE.sub("", text)):

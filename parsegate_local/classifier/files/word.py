@@ -22,10 +22,11 @@ from parsegate_local.classifier.files.word_margins import check_margins, running
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 from parsegate_local.office.word.fields import fields_in
 from parsegate_local.office.word.headers import enabled_types, margins_of, shown_margins
-from parsegate_local.office.word.numbers import ClauseNumbers, read_styles, style_chain
+from parsegate_local.office.word.numbers import ClauseNumbers, read_styles
 from parsegate_local.office.word.omissions import controls_unlike_their_data
 from parsegate_local.office.word.pages import read_word_pages
 from parsegate_local.office.word.runs import symbol_text
+from parsegate_local.office.word.styles import style_chain
 
 _LINKS: Final = names(
     "styles stylesWithEffects stylesWithtEffects settings webSettings fontTable theme numbering header footer "

@@ -32,7 +32,7 @@ def used_symbol_fonts(data: bytes) -> dict[int, str]:
             fonts[int(number)] = name
     if not fonts:
         return {}
-    used = set(map(int, _FONT_NUMBER.findall(b"".join(_without_definitions(data)))))
+    used = set(map(int, _FONT_NUMBER.findall(b"".join(outside_groups(data, _DEFINITION)))))
     return {number: name for number, name in fonts.items() if number in used}
 
 
@@ -71,9 +71,10 @@ def escaped(characters: str) -> bytes:
     return b"".join(rb"{\uc0\u%d }" % unit for unit in units)
 
 
-def _without_definitions(data: bytes) -> Iterator[bytes]:
+def outside_groups(data: bytes, opening: re.Pattern[bytes]) -> Iterator[bytes]:
+    """Yield the parts of a document between the groups that begin with `opening`."""
     position = 0
-    while group := _DEFINITION.search(data, position):
+    while group := opening.search(data, position):
         yield data[position : group.start()]
         position = group_end(data, group.end())
     yield data[position:]

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from parsegate_local.office.rtf.fonts import group_end
+from parsegate_local.office.rtf.fonts import group_end, outside_groups
 
 _GROUP: Final = rb"\{(?<!\\\{)\s*+(?:\\\*\s*+)?\\%b(?![a-z]) ?"
 _TABLES: Final = re.compile(_GROUP % rb"(?:fonttbl|stylesheet)")
@@ -31,11 +31,7 @@ def margin_documents(data: bytes, kind: bytes) -> Iterator[bytes]:
 
 def without_margins(data: bytes) -> Iterator[bytes]:
     """Yield the parts of a document between its headers and footers."""
-    position = 0
-    for start, content in _groups(data, re.compile(_GROUP % rb"(?:header|footer)[lrf]?")):
-        yield data[position : start.start()]
-        position = start.end() + len(content)
-    yield data[position:]
+    return outside_groups(data, re.compile(_GROUP % rb"(?:header|footer)[lrf]?"))
 
 
 def _groups(data: bytes, pattern: re.Pattern[bytes]) -> Iterator[tuple[re.Match[bytes], bytes]]:

@@ -8,6 +8,7 @@ from xml.etree.ElementTree import Element, SubElement
 
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.drawing_text import decode_runs
+from parsegate_local.office.graphics.elements import whole_number
 from parsegate_local.office.markdown import number_mark
 from parsegate_local.office.package import child, descendants, local_name
 from parsegate_local.office.slides.layout import has_text
@@ -59,20 +60,13 @@ class _ListCounter:
         self._schemes = {outer: scheme for outer, scheme in self._schemes.items() if outer < level}
         if local_name(bullet) != "buAutoNum":
             return None
-        start = _start(bullet)
+        start = min(max(1, whole_number(bullet.get("startAt"))), _MAX_START)
         self._schemes[level] = bullet.get("type", ""), start
         if self._schemes[level] == previous:
             self._numbers[level] += 1
         else:
             self._numbers[level] = start
         return self._numbers[level]
-
-
-def _start(bullet: Element) -> int:
-    try:
-        return min(max(1, int(bullet.get("startAt", "1"))), _MAX_START)
-    except ValueError:
-        return 1
 
 
 def _prepend_run(paragraph: Element, text: str) -> None:

@@ -12,9 +12,9 @@ from xml.etree.ElementTree import Element
 
 from parsegate_local.office.package import child, descendants, local_name, sibling
 from parsegate_local.office.word.heading_words import has_heading_words, is_bare_number, section_number
-from parsegate_local.office.word.numbers import ClauseNumbers, style_chain
+from parsegate_local.office.word.numbers import ClauseNumbers
 from parsegate_local.office.word.paragraphs import Paragraph, paragraphs_in, read_paragraph
-from parsegate_local.office.word.styles import Stylesheet, is_on, used_styles, value_of
+from parsegate_local.office.word.styles import Stylesheet, is_on, style_chain, used_styles, value_of
 
 MIN_SIZE_RATIO: Final = 1.15
 """To the body. Type this much larger is a heading even if it is not bold: 14 points on 12, but not 12 on 11."""

@@ -9,7 +9,8 @@ from xml.etree.ElementTree import Element, SubElement
 
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
-from parsegate_local.office.word.numbers import ClauseNumbers, list_setting, read_styles, style_chain
+from parsegate_local.office.word.numbers import ClauseNumbers, list_setting, read_styles
+from parsegate_local.office.word.styles import style_chain
 
 _WORD: Final = re.compile(r"\w+")
 _LEADING_LETTERS: Final = re.compile(r"\s*[^\W\d]*")

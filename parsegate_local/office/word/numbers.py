@@ -125,15 +125,6 @@ def read_styles(package: Package, main: str) -> dict[str, Element]:
     return {attribute(style, "styleId"): style for root in roots for style in descendants(root, "style")}
 
 
-def style_chain(styles: dict[str, Element], style_id: str) -> list[Element]:
-    """Return a style, followed by those that it is based on."""
-    chain: list[Element] = []
-    while style_id in styles and styles[style_id] not in chain:
-        chain.append(styles[style_id])
-        style_id = attribute(child(styles[style_id], "basedOn"), "val")
-    return chain
-
-
 def list_setting(holders: list[Element], name: str) -> str:
     """Return the list or the level of a paragraph, which is given with its styles."""
     return next(filter(None, (attribute(child(holder, "pPr", "numPr", name), "val") for holder in holders)), "")

@@ -18,7 +18,7 @@ from parsegate_local.office.package import Package, attribute, child, descendant
 from parsegate_local.office.word.document import convert_simplified, simplify_word
 from parsegate_local.office.word.fields import fields_in
 from parsegate_local.office.word.headings import has_outline, mark_headings
-from parsegate_local.office.word.numbers import read_numbering
+from parsegate_local.office.word.numbers import read_numbering, read_styles
 from parsegate_local.office.word.styles import Stylesheet
 
 _NOTE_MARK: Final = re.compile(r"\[\^[^\s\[\]]+\]")
@@ -202,10 +202,8 @@ def _has_text(element: Element) -> bool:
 
 
 def _styles_that_start_a_page(package: Package, main: str) -> set[str]:
-    roots = (root for root in map(package.read_optional, package.related(main, "styles")) if root is not None)
-    styles = (style for root in roots for style in descendants(root, "style"))
-    settings = {attribute(style, "styleId"): child(style, "pPr", "pageBreakBefore") for style in styles}
-    return {name for name, found in settings.items() if is_switched_on(found)}
+    styles = read_styles(package, main)
+    return {name for name, style in styles.items() if is_switched_on(child(style, "pPr", "pageBreakBefore"))}
 
 
 def _set_page_numbers(package: Package, parts: list[str], number: int) -> None:

@@ -38,7 +38,7 @@ class Stylesheet:
         """Return a style's run or paragraph properties, with those of the styles that it is based on."""
         if (style_id, kind) not in self._resolved:
             properties: Properties = {}
-            for style in self._chain(style_id):
+            for style in style_chain(self.by_id, style_id):
                 properties = properties_in(child(style, kind)) | properties
             self._resolved[style_id, kind] = properties
         return self._resolved[style_id, kind]
@@ -49,15 +49,18 @@ class Stylesheet:
         Word translates the ids of its own styles, but stores their names in English.
         """
         if style_id not in self._names:
-            self._names[style_id] = [attribute(child(style, "name"), "val").lower() for style in self._chain(style_id)]
+            chain = style_chain(self.by_id, style_id)
+            self._names[style_id] = [attribute(child(style, "name"), "val").lower() for style in chain]
         return self._names[style_id]
 
-    def _chain(self, style_id: str) -> list[Element]:
-        chain: dict[str, Element] = {}
-        while style_id in self.by_id and style_id not in chain:
-            chain[style_id] = self.by_id[style_id]
-            style_id = attribute(child(chain[style_id], "basedOn"), "val")
-        return list(chain.values())
+
+def style_chain(styles: dict[str, Element], style_id: str) -> list[Element]:
+    """Return a style, followed by those that it is based on."""
+    chain: list[Element] = []
+    while style_id in styles and styles[style_id] not in chain:
+        chain.append(styles[style_id])
+        style_id = attribute(child(styles[style_id], "basedOn"), "val")
+    return chain
 
 
 def used_styles(part: bytes) -> set[str]:

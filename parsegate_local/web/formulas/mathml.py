@@ -5,9 +5,7 @@ anydoc skips or joins what it does not know, which would change a value. So it g
 
 from __future__ import annotations
 
-import io
 import re
-import zipfile
 from collections.abc import Mapping
 from html import escape
 from typing import Final
@@ -15,6 +13,7 @@ from typing import Final
 from anydoc import ConvertError, to_document
 from bs4.element import Tag
 
+from parsegate_local.office.package import Package
 from parsegate_local.web.soup import MAX_DEPTH, child_tags, has_own_text, local_name
 from parsegate_local.writing.clean_text import clean
 
@@ -40,10 +39,10 @@ _TEX_ENCODING: Final = re.compile(r"\b(?:la)?tex\b", re.I)
 _ZERO_LENGTH: Final = re.compile(r"[0.]+[a-z%]*")
 _PLAIN_ATTRIBUTE: Final = re.compile(r"(?!xml)[a-z]+")
 _BOOK_PARTS: Final = {
-    "META-INF/container.xml": '<container><rootfiles><rootfile full-path="book.opf"/></rootfiles></container>',
+    "META-INF/container.xml": b'<container><rootfiles><rootfile full-path="book.opf"/></rootfiles></container>',
     "book.opf": (
-        '<package><manifest><item id="page" href="page.xhtml" media-type="application/xhtml+xml"/></manifest>'
-        '<spine><itemref idref="page"/></spine></package>'
+        b'<package><manifest><item id="page" href="page.xhtml" media-type="application/xhtml+xml"/></manifest>'
+        b'<spine><itemref idref="page"/></spine></package>'
     ),
 }
 
@@ -80,13 +79,9 @@ def to_latex(formulas: list[str]) -> Mapping[str, str]:
         return {}
     # The number keeps the paragraph of a formula that shows nothing.
     paragraphs = "".join(f"<p>{index}{xml}</p>" for index, xml in enumerate(formulas))
-    book = io.BytesIO()
-    with zipfile.ZipFile(book, "w") as archive:
-        for name, content in _BOOK_PARTS.items():
-            archive.writestr(name, content)
-        archive.writestr("page.xhtml", f"<html><body>{paragraphs}</body></html>")
+    book = Package(_BOOK_PARTS | {"page.xhtml": f"<html><body>{paragraphs}</body></html>".encode()})
     try:
-        blocks = to_document(book.getvalue(), "epub").blocks
+        blocks = to_document(book.pack(), "epub").blocks
     except ConvertError:
         return {}
     converted = {}
