@@ -37,6 +37,7 @@ from typing import Final
 
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.geometry import around
+from parsegate_local.pdf.grouping import group_neighbours
 from parsegate_local.pdf.layout.lines import Line, are_level, bands, is_spaced, line_of
 from parsegate_local.pdf.layout.paragraphs import (
     begins_in_lower_case,
@@ -309,15 +310,13 @@ def _counting_stacks(numbers: list[Line], lines: list[Line]) -> list[_Stack]:
 
 def _below_each_other(numbers: list[Line]) -> list[list[Line]]:
     """Group numbers that stand below each other, each group from top to bottom."""
-    groups: list[list[Line]] = []
-    for number in sorted(numbers, key=lambda number: number.left):
-        last = groups[-1][-1] if groups else None
-        if last is not None and number.left < last.right and abs(number.size - last.size) < MAX_SIZE_CHANGE_PT:
-            groups[-1].append(number)
-        else:
-            groups.append([number])
+    groups = group_neighbours(sorted(numbers, key=lambda number: number.left), _are_stacked)
     long_groups = [group for group in groups if len(group) >= _MIN_LINE_NUMBERS]
     return [sorted(group, key=lambda line: line.top) for group in long_groups[:_MAX_STACKS]]
+
+
+def _are_stacked(last: Line, number: Line) -> bool:
+    return number.left < last.right and abs(number.size - last.size) < MAX_SIZE_CHANGE_PT
 
 
 def _as_counting_stack(numbers: list[Line], lines: list[Line]) -> _Stack | None:

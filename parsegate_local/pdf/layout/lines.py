@@ -225,6 +225,20 @@ def bands(lines: Iterable[Line]) -> list[list[Line]]:
     return found
 
 
+def strips(lines: Iterable[Line]) -> list[list[Line]]:
+    """Divide lines, from left to right, wherever an upright cut would touch none of them."""
+    found: list[list[Line]] = []
+    right = 0.0
+    for line in sorted(lines, key=lambda line: line.left):
+        if found and line.left < right:
+            found[-1].append(line)
+            right = max(right, line.right)
+        else:
+            found.append([line])
+            right = line.right
+    return found
+
+
 def level_groups(lines: Iterable[Line]) -> list[list[Line]]:
     """Group lines by their baseline, from top to bottom, and each group from left to right."""
     groups: list[list[Line]] = []

@@ -7,7 +7,7 @@ from itertools import chain, groupby, pairwise
 from typing import Final
 
 from parsegate_local.pdf.geometry import around
-from parsegate_local.pdf.layout.lines import Line, are_level, level_groups, line_of, rows_of
+from parsegate_local.pdf.layout.lines import Line, are_level, level_groups, line_of, rows_of, strips
 
 _MIN_COLUMN_GAP_EM: Final = 2.0
 """The left, middle and right parts of a header stand further apart than the words of one part."""
@@ -119,14 +119,8 @@ def _bridges(lines: list[Line], others: list[Line]) -> bool:
 
 def _columns(lines: list[Line]) -> list[Column]:
     """Divide lines at the gaps that run through all rows. A narrow gap divides only a text of several lines."""
-    stacks: list[Column] = []
-    for line in sorted(lines, key=lambda line: line.left):
-        if stacks and line.left < around(stacks[-1]).right:
-            stacks[-1].append(line)
-        else:
-            stacks.append([line])
     columns: list[Column] = []
-    for stack in stacks:
+    for stack in strips(lines):
         if columns and _is_one_text(columns[-1], stack):
             columns[-1] += stack
         else:

@@ -19,6 +19,7 @@ from itertools import pairwise
 from typing import Final
 
 from parsegate_local.pdf.geometry import Box, around
+from parsegate_local.pdf.grouping import group_neighbours
 from parsegate_local.pdf.layout.line_numbers import MAX_SIZE_CHANGE_PT, Proof, is_number
 from parsegate_local.pdf.layout.words import Word
 
@@ -153,13 +154,7 @@ def _is_next(upper: Word, lower: Word, step: int) -> bool:
 
 def _join_counts(all_candidates: list[_Candidates]) -> list[list[_Candidates]]:
     """Group the candidates into counts, each of which goes on from one page or column to the next."""
-    counts: list[list[_Candidates]] = []
-    for candidates in all_candidates:
-        if counts and candidates.is_continuation_of(counts[-1][-1]):
-            counts[-1].append(candidates)
-        else:
-            counts.append([candidates])
-    return counts
+    return group_neighbours(all_candidates, lambda earlier, later: later.is_continuation_of(earlier))
 
 
 def _is_proven(count: list[_Candidates]) -> bool:

@@ -7,6 +7,7 @@ from itertools import groupby, pairwise, starmap
 from typing import Final
 
 from parsegate_local.pdf.addresses import is_new_address, may_be_new_address, must_continue
+from parsegate_local.pdf.grouping import group_neighbours
 from parsegate_local.pdf.layout.blocks import Block, Kind
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.markers import is_bullet, is_number
@@ -163,12 +164,7 @@ def _code_lines(run: list[Line], before: Line | None, right: float, *, is_typewr
 def _passages(lines: list[Line]) -> list[list[Line]]:
     """Divide lines at the empty lines between them."""
     tightest = min((_pitch_em(upper, lower) for upper, lower in pairwise(lines)), default=0.0)
-    passages = [[lines[0]]]
-    for upper, lower in pairwise(lines):
-        if _pitch_em(upper, lower) > _EMPTY_LINE_RATIO * tightest:
-            passages.append([])
-        passages[-1].append(lower)
-    return passages
+    return group_neighbours(lines, lambda upper, lower: _pitch_em(upper, lower) <= _EMPTY_LINE_RATIO * tightest)
 
 
 def _is_listing(lines: list[Line], right: float) -> bool:

@@ -8,6 +8,7 @@ from statistics import median
 from typing import Final
 
 from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.grouping import group_neighbours
 from parsegate_local.pdf.layout.words import ASCENT_EM, DESCENT_EM, Word
 from parsegate_local.pdf.style import Font, Style
 from parsegate_local.writing.clean_text import clean
@@ -54,21 +55,10 @@ def _depth_em(text: str) -> float:
 
 def steady_words(words: list[Word]) -> list[Word]:
     """Give the words of each line one size and baseline, so that noise is not taken for headings or superscripts."""
-    lines: list[list[Word]] = []
-    for word in words:
-        last = lines[-1][-1] if lines else None
-        if (
-            last is not None
-            and word.left > last.left
-            and abs(word.baseline - last.baseline) < _MAX_LINE_SHIFT_EM * max(word.size, last.size)
-        ):
-            lines[-1].append(word)
-        else:
-            lines.append([word])
     usual_size = median([word.size for word in words] or [1.0])
     font = Font()
     steady: list[Word] = []
-    for line in lines:
+    for line in group_neighbours(words, _continues_line):
         size = median(word.size for word in line)
         if abs(size - usual_size) < _MAX_SIZE_NOISE * usual_size:
             size = usual_size
@@ -78,3 +68,8 @@ def steady_words(words: list[Word]) -> list[Word]:
         bottom = baseline + DESCENT_EM * size
         steady += (replace(word, top=top, bottom=bottom, baseline=baseline, style=style) for word in line)
     return steady
+
+
+def _continues_line(last: Word, word: Word) -> bool:
+    is_level = abs(word.baseline - last.baseline) < _MAX_LINE_SHIFT_EM * max(word.size, last.size)
+    return is_level and word.left > last.left

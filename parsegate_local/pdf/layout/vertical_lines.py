@@ -7,6 +7,7 @@ from itertools import pairwise
 from typing import Final
 
 from parsegate_local.pdf.geometry import around
+from parsegate_local.pdf.grouping import group_neighbours
 from parsegate_local.pdf.layout.blocks import Block, Table, blocks_of
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.words import Word
@@ -42,12 +43,7 @@ def _is_misread(lines: list[Line]) -> bool:
 def _vertical_lines(words: list[Word]) -> list[list[Word]]:
     """Find the letters that were drawn one below the other. A table is drawn row by row, so its column is no line."""
     letters = [word for word in words if len(word.text) == 1 and is_east_asian(word.text)]
-    stacks: list[list[Word]] = []
-    for letter in sorted(letters, key=lambda word: word.order):
-        if stacks and _is_next_below(stacks[-1][-1], letter):
-            stacks[-1].append(letter)
-        else:
-            stacks.append([letter])
+    stacks = group_neighbours(sorted(letters, key=lambda word: word.order), _is_next_below)
     return [stack for stack in stacks if len(stack) > 1]
 
 

@@ -9,6 +9,7 @@ from itertools import groupby, pairwise
 from typing import Final, NamedTuple
 
 from parsegate_local.pdf.addresses import must_continue
+from parsegate_local.pdf.grouping import group_neighbours
 from parsegate_local.pdf.layout.lines import Line, is_spaced
 from parsegate_local.pdf.layout.repeated_hyphens import is_split_compound
 from parsegate_local.pdf.layout.words import Word
@@ -162,11 +163,7 @@ def _written(pieces: list[_Piece]) -> str:
 
 def _emphasized(pieces: list[_Piece]) -> str:
     """Like `_written`, with emphasis. It covers whole words only, so that no star divides a word."""
-    words: list[list[_Piece]] = []
-    for piece in pieces:
-        if piece.separator not in {"", _CLOSE_WRAP} or not words:
-            words.append([])
-        words[-1].append(piece)
+    words = group_neighbours(pieces, lambda _, piece: piece.separator in {"", _CLOSE_WRAP})
     parts: list[str] = []
     for emphasis, group in groupby(words, key=_emphasis_of):
         stretch = [piece for word in group for piece in word]

@@ -12,6 +12,7 @@ from typing import Any, Final
 from domain.job.documents import ParsedPage
 from domain.result.items import encode_page_items, table_item
 from parsegate_local.pdf.geometry import Box, around
+from parsegate_local.pdf.grouping import group_neighbours
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.cells import cell_breaks
 from parsegate_local.pdf.layout.lines import Line, line_of
@@ -201,11 +202,7 @@ def _table(table: Table, joiner: Joiner) -> _Written:
 
 def _boxes(lines: Sequence[Box]) -> list[dict[str, float]]:
     """One box for each column that the lines are in, in points from the top left corner of the page."""
-    columns = [[lines[0]]]
-    for upper, lower in pairwise(lines):
-        if lower.top < upper.top:
-            columns.append([])
-        columns[-1].append(lower)
+    columns = group_neighbours(lines, lambda upper, lower: lower.top >= upper.top)
     return [
         {"x": round(box.left, 2), "y": round(box.top, 2), "w": round(box.width, 2), "h": round(box.height, 2)}
         for box in map(around, columns)

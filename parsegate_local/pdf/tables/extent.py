@@ -11,8 +11,8 @@ from typing import Final
 
 from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.layout.gaps import is_loose
-from parsegate_local.pdf.layout.lines import Line, level_groups
-from parsegate_local.pdf.tables.phrases import covered, is_amount, is_long, phrases_of, strips
+from parsegate_local.pdf.layout.lines import Line, level_groups, strips
+from parsegate_local.pdf.tables.phrases import covered, is_amount, is_long, phrases_of
 
 _MAX_ROW_GAP_EM: Final = 2.2
 """More space ends a table, unless its own rows are as far apart."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from typing import Final
 
@@ -93,17 +93,3 @@ def is_long(line: Line) -> bool:
 def covered(line: Line, others: Sequence[Line]) -> int:
     """Count the other lines that a line stands above or below."""
     return sum(map(line.shares_column, others))
-
-
-def strips(lines: Collection[Line]) -> list[list[Line]]:
-    """Divide lines, from left to right, wherever an upright cut would touch none of them."""
-    found: list[list[Line]] = []
-    right = 0.0
-    for line in sorted(lines, key=lambda line: line.left):
-        if found and line.left < right:
-            found[-1].append(line)
-            right = max(right, line.right)
-        else:
-            found.append([line])
-            right = line.right
-    return found

@@ -6,8 +6,8 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from parsegate_local.pdf.geometry import Box, around
-from parsegate_local.pdf.layout.lines import Line, level_groups, rows_of
-from parsegate_local.pdf.tables.phrases import is_long, strips
+from parsegate_local.pdf.layout.lines import Line, level_groups, rows_of, strips
+from parsegate_local.pdf.tables.phrases import is_long
 
 _MAX_PITCH_EM: Final = 2.1
 """Between the baselines of double-spaced lines."""

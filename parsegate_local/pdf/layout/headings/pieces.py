@@ -6,10 +6,10 @@ import re
 from collections.abc import Collection
 from dataclasses import dataclass
 from functools import reduce
-from itertools import pairwise
 from operator import and_
 from typing import Final
 
+from parsegate_local.pdf.grouping import group_neighbours
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.contents import page_number
 from parsegate_local.pdf.layout.headings.looks import Look, MainText, tag_of
@@ -142,11 +142,7 @@ def with_neighbours(row: list[Piece | Block | Table]) -> list[tuple[Neighbour, P
 def _cut_block(block: Block, main: MainText) -> list[Piece]:
     """Return the pieces of a block, which is mostly one."""
     right = max(line.right for line in block.lines)
-    groups = [[block.lines[0]]]
-    for upper, lower in pairwise(block.lines):
-        if _may_part(upper, lower, right, main):
-            groups.append([])
-        groups[-1].append(lower)
+    groups = group_neighbours(block.lines, lambda upper, lower: not _may_part(upper, lower, right, main))
     return [_piece(block, lines, main) for lines in groups]
 
 
