@@ -2,13 +2,14 @@
 
 A job's `is_kept_local` is a choice, also after its document was deleted. So is a deleted document's tag `local-only`.
 `LocalChoice` has the choices for bytes that no job stands for: a command kept its job elsewhere or needed none, or a
-correction replaced the file.
+correction replaced the file. It also has those of a trial, with `source_key` for a URL.
 """
 
 from __future__ import annotations
 
+import hashlib
 from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -74,12 +75,7 @@ def find_kept_contents(hashes: Collection[str], reach: Reach) -> set[str]:
     histories = _Histories(_History)
     for some in chunked(hashes, IDS_PER_QUERY):
         _read_jobs(histories, content_hash(), some, reach)
-        with reading():
-            choices = list(LocalChoice.select().where(LocalChoice.sha256.in_(some)))
-        for choice in choices:
-            if reach.covers(choice.tenant, choice.user_id):
-                history = histories[choice.sha256, choice.tenant]
-                history.chosen_at = max(history.chosen_at, choice.chosen_at)
+        _read_choices(histories, {sha256: sha256 for sha256 in some}, reach)
     return _kept_files(histories)
 
 
@@ -88,11 +84,27 @@ def find_kept_sources(urls: Sequence[str], reach: Reach) -> set[str]:
     histories = _Histories(_History)
     if urls:
         _read_jobs(histories, Document.source, urls, reach)
+        _read_choices(histories, {source_key(url): url for url in urls}, reach)
     return _kept_files(histories)
+
+
+def source_key(url: str) -> str:
+    """What stands for a URL in `LocalChoice`."""
+    return hashlib.sha256(url.encode()).hexdigest()
 
 
 def _kept_files(histories: _Histories) -> set[str]:
     return {file for (file, _), history in histories.items() if history.chosen_at > history.bought_at}
+
+
+def _read_choices(histories: _Histories, files_by_key: Mapping[str, str], reach: Reach) -> None:
+    """Add the rows of `LocalChoice` that have one of these keys."""
+    with reading():
+        choices = list(LocalChoice.select().where(LocalChoice.sha256.in_(list(files_by_key))))
+    for choice in choices:
+        if reach.covers(choice.tenant, choice.user_id):
+            history = histories[files_by_key[choice.sha256], choice.tenant]
+            history.chosen_at = max(history.chosen_at, choice.chosen_at)
 
 
 def _read_jobs(histories: _Histories, key: Any, values: Sequence[str], reach: Reach) -> None:

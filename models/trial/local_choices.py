@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any
 
-from peewee import DatabaseError, chunked
+from peewee import Database, DatabaseError, chunked
 
 from domain.errors import ParsegateError
 from domain.settings import Mode
 from models.db.database import reading, transaction
+from models.jobs.local_choices import source_key
 from models.jobs.local_only import IDS_PER_QUERY, is_local_only
 from models.tables import Document, Job, LocalChoice
 from models.trial.databases import Databases, UnreadableTrial
@@ -29,14 +31,11 @@ def copy_local_choices(databases: Databases) -> None:
 
 
 def _read_trial(databases: Databases, columns: list[Any]) -> list[Any]:
-    """Read only columns that every trial has. Its tables are upgraded only when it is used."""
-    is_local = (Job.mode == Mode.LOCAL) | is_local_only()
-    jobs = Job.select(Document.raw_sha256, Job.tenant, Document.user_id, Job.created_at).join(Document)
-    jobs = jobs.where(is_local, Document.raw_sha256.is_null(False)).order_by(Job.created_at.desc())
+    """Its tables are upgraded only when it is used, so it may lack the newer ones, and their newer columns."""
     source = databases.connect_to_trial()
     try:
         with reading(), source.atomic():
-            rows = list(jobs.tuples().execute(source))
+            rows = list(_choices_of_jobs(source))
             if source.table_exists("local_choice"):
                 rows += LocalChoice.select(*columns).tuples().execute(source)
     except (ParsegateError, DatabaseError) as error:
@@ -44,3 +43,16 @@ def _read_trial(databases: Databases, columns: list[Any]) -> list[Any]:
     finally:
         source.close()
     return rows
+
+
+def _choices_of_jobs(source: Database) -> Iterator[tuple[Any, ...]]:
+    """Yield a row of `LocalChoice` for each local job's bytes and for its URL, the newest first."""
+    jobs = Job.select(Document.raw_sha256, Document.source, Job.tenant, Document.user_id, Job.created_at).join(Document)
+    jobs = jobs.where((Job.mode == Mode.LOCAL) | is_local_only()).order_by(Job.created_at.desc())
+    if any(column.name == "has_automatic_tag" for column in source.get_columns("document")):
+        jobs = jobs.where(~Document.has_automatic_tag)
+    for sha256, url, *rest in jobs.tuples().execute(source):
+        if sha256 is not None:
+            yield sha256, *rest
+        if url is not None:
+            yield source_key(url), *rest

@@ -7,8 +7,10 @@ import pytest
 from domain.reach import Reach
 from gateway.dependencies import host_now
 from models.db.database import database
-from models.jobs.local_choices import find_kept_contents, record_choices
-from models.tables import Job
+from models.db.startup import database_url
+from models.jobs.local_choices import find_kept_contents, find_kept_sources, record_choices
+from models.tables import Document, Job, LocalChoice
+from models.trial.databases import Databases
 from tests.support.data_sets import LIVE, TRIAL, Installation
 from tests.support.database import KINDS, state_of
 from tests.support.world import world_of
@@ -46,3 +48,35 @@ def test_choices_and_tags_reach_the_live_data_of_their_tenant(site, is_upgraded)
         site.start(LIVE)
         assert find_kept_contents(hashes, Reach("default")) == kept
     assert find_kept_contents(hashes, Reach("other")) == set()
+
+
+@pytest.mark.both_databases
+def test_a_url_stays_local_too(site):
+    urls = {text: f"https://files.example.test/{text}.txt" for text in ("chosen", "sent")}
+    for text, fields in [("chosen", {"mode": "mock"}), ("sent", {})]:
+        Document.update(source=urls[text]).where(Document.raw_sha256 == parse(site, text, **fields)).execute()
+
+    site.start(LIVE)
+    assert find_kept_sources(list(urls.values()), Reach("default")) == {urls["chosen"]}
+    assert find_kept_sources(list(urls.values()), Reach("other")) == set()
+
+
+@pytest.mark.both_databases
+def test_text_that_the_server_kept_local_by_itself_is_no_choice(site):
+    sha256 = parse(site, "note", mode="mock", tags=["local-only"])
+    Document.update(has_automatic_tag=True).execute()
+
+    site.start(LIVE)
+    assert find_kept_contents([sha256], Reach("default")) == set()
+
+
+@pytest.mark.both_databases
+def test_a_trial_that_was_set_aside_before_automatic_tags_is_read(site):
+    sha256 = parse(site, "chosen", mode="mock")
+    site.start(LIVE)
+    LocalChoice.delete().execute()
+    with Databases(database_url(site.settings)).connect_to_trial() as trial:
+        trial.execute_sql("ALTER TABLE document DROP COLUMN has_automatic_tag")
+
+    site.start(LIVE)
+    assert find_kept_contents([sha256], Reach("default")) == {sha256}
