@@ -19,12 +19,19 @@ from domain.result.page_warnings import OCR_WARNING
 EMPTY_PAGE_ERROR: Final = "LlamaParse returned no text for this page, although it has some."
 _WORD: Final = re.compile(r"[^\W_]+")
 _OMITTING_OPTIONS: Final = frozenset(
-    {"crop_box", "ignore_diagonal_text", "ignore_hidden_text", "remove_fixed_elements", "remove_navigation_elements"}
+    {
+        "crop_box",
+        "custom_prompt",
+        "ignore_diagonal_text",
+        "ignore_hidden_text",
+        "remove_fixed_elements",
+        "remove_navigation_elements",
+    }
 )
 
 
 def leaves_out_text(options: object) -> bool:
-    """True if options, or a rule among them, have the provider drop text that the local parser would find."""
+    """True if options, or a rule among them, may have the provider drop text that the local parser would find."""
     if isinstance(options, list):
         return any(map(leaves_out_text, options))
     if not isinstance(options, Mapping):

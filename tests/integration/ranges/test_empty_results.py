@@ -94,8 +94,12 @@ def test_one_that_may_be_rightly_empty_is_never_paid_for_again(site, hooks, aske
 
 @pytest.mark.parametrize(
     "options",
-    [{"crop_box": {"top": 0.5}}, {"processing_options": {"ignore": {"ignore_diagonal_text": True}}}],
-    ids=["cropped", "ignored"],
+    [
+        {"crop_box": {"top": 0.5}},
+        {"processing_options": {"ignore": {"ignore_diagonal_text": True}}},
+        {"agentic_options": {"custom_prompt": "Return only the tables."}},
+    ],
+    ids=["cropped", "ignored", "prompted"],
 )
 def test_one_whose_request_leaves_out_text_is_never_paid_for_again(site, hooks, asked, options):
     answer_empty(hooks)
