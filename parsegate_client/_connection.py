@@ -263,7 +263,7 @@ def _find_proxy(url: httpx.URL) -> str | None:
     proxies = urllib.request.getproxies()
     proxy = proxies.get(url.scheme) or proxies.get("all")
     names = (url.host, url.netloc.decode())
-    # urllib ignores these entries of NO_PROXY: a URL, a network of one address, and `*` beside others.
+    # urllib ignores these entries of NO_PROXY: a URL, an address with a mask, and `*` beside others.
     entries = {_bare_host(entry, url.scheme) for entry in proxies.get("no", "").split(",")}
     if not proxy or entries & {"*", *names} or any(map(urllib.request.proxy_bypass, names)):
         return None
@@ -271,8 +271,8 @@ def _find_proxy(url: httpx.URL) -> str | None:
 
 
 def _bare_host(entry: str, scheme: str) -> str:
-    host = entry.strip().lower().rstrip("/").removeprefix(f"{scheme}://")
-    return host.removesuffix("/128" if ":" in host else "/32")
+    address = entry.strip().lower().removeprefix(f"{scheme}://").removeprefix("all://")
+    return address.partition("/")[0]
 
 
 def _describe_proxy_problem() -> str:

@@ -38,6 +38,8 @@ def no_proxy_variables(monkeypatch):
         ("https://gate.example.test", "http://gate.example.test", False),
         ("192.0.2.7", "http://192.0.2.7:8080", True),
         ("192.0.2.7/32", "http://192.0.2.7:8080", True),
+        ("192.0.2.7/24", "http://192.0.2.7:8080", True),
+        ("all://gate.example.test", "http://gate.example.test:8080", True),
         ("192.0.2.8/32", "http://192.0.2.7:8080", False),
         ("http://GATE.example.test", "http://gate.example.test:8080", True),
         ("2001:db8::7/128", "http://[2001:db8::7]:8080", True),
