@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
@@ -208,14 +209,10 @@ def is_estimate_an_upper_bound(batch_id: UUID, totals: BatchTotals) -> bool:
 def cancel_batch(batch_id: UUID, *, initiator: str, now: datetime, instance: str, exchange: bool) -> None:
     """Cancel the batch's unfinished jobs one by one. A job that finishes meanwhile keeps its outcome."""
     with reading():
-        open_jobs = [
-            row.job_id for row in Job.select(Job.job_id).where(Job.batch_id == batch_id, Job.state.not_in(FINAL))
-        ]
+        open_jobs = list(Job.select(Job.job_id).where(Job.batch_id == batch_id, Job.state.not_in(FINAL)).scalars())
     for job_id in open_jobs:
-        try:
+        with suppress(RequestConflict):
             cancel_job(job_id, initiator=initiator, now=now, instance=instance, exchange=exchange)
-        except RequestConflict:
-            continue
 
 
 def claim_finished_batches(limit: int) -> Sequence[Batch]:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from typing import Any, Final
 
 import structlog
@@ -95,7 +96,7 @@ class ServiceEvents:
             "explanation": explanation,
         }
         self.publish(EventType.DRIFT, str(attempt.job_id), fields, now)
-        after_commit(_log_later(log.error, "billing discrepancy", fields))
+        after_commit(partial(log.error, "billing discrepancy", **fields))
         return True
 
     def endpoint_disabled(self, endpoint: Endpoint, now: datetime) -> None:
@@ -109,7 +110,7 @@ class ServiceEvents:
             "last_error": endpoint.last_error,
         }
         self.publish(EventType.ENDPOINT_DISABLED, str(endpoint.endpoint_id), fields, now)
-        after_commit(_log_later(log.error, "callback endpoint disabled", fields))
+        after_commit(partial(log.error, "callback endpoint disabled", **fields))
 
     def breaker_changed(self, change: BreakerChange) -> None:
         """Report that calls to a provider endpoint were paused or resumed."""
@@ -125,17 +126,10 @@ class ServiceEvents:
             }
             self.publish(EventType.DEGRADED, change.group.value, data, change.at)
             message = f"{GROUP_LABELS[change.group]} paused"
-            after_commit(_log_later(log.error, message, fields))
+            after_commit(partial(log.error, message, **fields))
         else:
             lasted_s = (change.at - before.opened_at).total_seconds() if before.opened_at is not None else 0.0
             self.publish(EventType.RECOVERED, change.group.value, {**fields, "seconds": round(lasted_s, 3)}, change.at)
             after_commit(
-                _log_later(log.info, f"{GROUP_LABELS[change.group]} resumed", {**fields, "seconds": round(lasted_s, 1)})
+                partial(log.info, f"{GROUP_LABELS[change.group]} resumed", **fields, seconds=round(lasted_s, 1))
             )
-
-
-def _log_later(write: Callable[..., Any], message: str, fields: Mapping[str, Any]) -> Callable[[], None]:
-    def run() -> None:
-        write(message, **fields)
-
-    return run
