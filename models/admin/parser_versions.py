@@ -9,7 +9,6 @@ from typing import Any, Final
 
 from domain.clock import format_utc, parse_utc
 from models.admin.runtime_settings import find_setting, put_setting
-from models.db.database import reading
 
 _NAME: Final = "provider_versions"
 
@@ -28,8 +27,7 @@ class StoredVersions:
 
 def read_versions() -> StoredVersions:
     """The stored copy."""
-    with reading():
-        row = find_setting(_NAME)
+    row = find_setting(_NAME)
     return (
         StoredVersions() if row is None else StoredVersions(row.value["versions"], parse_utc(row.value["refresh_at"]))
     )

@@ -123,8 +123,9 @@ _SETTING: Final[Prepared[Setting]] = Prepared(lambda name: Setting.select().wher
 
 
 def find_setting(name: str) -> Setting | None:
-    """Return a setting's row, or None. Call it inside `reading` or a transaction."""
-    return _SETTING.first(name)
+    """Return a setting's row, or None."""
+    with reading():
+        return _SETTING.first(name)
 
 
 def check_writable(now: datetime) -> None:
@@ -195,8 +196,7 @@ def _record_mode_change(before: Mode, after: Mode, initiator: str, now: datetime
 
 def left_local_mode_at() -> datetime | None:
     """When the mode last changed from local to another, if it ever did."""
-    with reading():
-        row = find_setting(_LEFT_LOCAL_MODE)
+    row = find_setting(_LEFT_LOCAL_MODE)
     return None if row is None else row.changed_at
 
 
@@ -222,8 +222,7 @@ def mode_of_process(settings: Settings | None) -> EffectiveMode:
 def mode_after_start(settings: Settings) -> Mode:
     """The mode that is effective once a worker with these settings has called `configure_mode`."""
     configured = settings.effective_mode
-    with reading():
-        switch = find_setting("mode")
+    switch = find_setting("mode")
     if switch is not None and _survives_start(switch, configured):
         return Mode(switch.value["mode"])
     return configured
@@ -231,8 +230,7 @@ def mode_after_start(settings: Settings) -> Mode:
 
 def workers_mode() -> Mode | None:
     """The configured mode of the worker that started last, or None if none has started."""
-    with reading():
-        row = find_setting("workers_mode")
+    row = find_setting("workers_mode")
     return None if row is None else Mode(row.value)
 
 

@@ -11,7 +11,7 @@ from typing import Final
 
 from domain.settings import SIMULATOR_KEY, Settings, setting_names
 from models.admin.runtime_settings import find_setting, put_setting
-from models.db.database import is_postgres, reading, server_now
+from models.db.database import is_postgres, server_now
 
 ADVICE: Final = "Either value may be the wrong one, so check every process. If you changed it for all, ignore this."
 FINGERPRINT_DIGITS: Final = 16
@@ -29,8 +29,7 @@ def describe_differences(settings: Settings) -> list[str]:
     """
     warnings = []
     for field, values in _shared_values(settings).items():
-        with reading():
-            row = find_setting(_row_name(field))
+        row = find_setting(_row_name(field))
         if row is not None and set(row.value).isdisjoint(_fingerprints(field, values)):
             warnings.append(
                 f"{setting_names(field)[0]} differs from the value that a process used at "

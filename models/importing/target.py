@@ -15,7 +15,7 @@ from psycopg.errors import LockNotAvailable
 from domain.config.trial_locations import trial_schema
 from models.admin.audit_log import OPERATOR
 from models.admin.runtime_settings import find_setting, put_setting
-from models.db.database import advisory_lock, database, reading, savepoint, server_now, transaction
+from models.db.database import advisory_lock, database, savepoint, server_now, transaction
 from models.importing.errors import CannotImport
 from models.service_tables import Setting, Token
 from models.tables import Job, UploadFile
@@ -61,8 +61,7 @@ class Claim:
 
 def read_claim() -> Claim | None:
     """Return the record of the last import, if there was one."""
-    with reading():
-        row = find_setting(_CLAIM)
+    row = find_setting(_CLAIM)
     return None if row is None else Claim(**row.value)
 
 

@@ -11,7 +11,7 @@ from peewee import fn
 from domain.clock import format_utc, parse_utc
 from models.admin.audit_log import OPERATOR, ChangeKind, record_change
 from models.admin.runtime_settings import RESTORED, find_setting, put_setting
-from models.db.database import reading, transaction
+from models.db.database import transaction
 from models.jobs.attempts import last_sent_at
 from models.service_tables import Setting
 from models.tables import History
@@ -60,8 +60,7 @@ def unmark_restored(now: datetime) -> bool:
 
 def read_restored() -> Restored | None:
     """Return the restore whose scan is still pending, or None."""
-    with reading():
-        row = find_setting(RESTORED)
+    row = find_setting(RESTORED)
     return None if row is None else Restored(parse_utc(row.value["copied_at"]), row.changed_at)
 
 
@@ -85,8 +84,7 @@ def next_scan(now: datetime, doubt_period: timedelta) -> Scan | None:
     restored = read_restored()
     if restored is not None:
         return Scan(restored.at + doubt_period, restored.copied_at - MARGIN, restored.at)
-    with reading():
-        last = find_setting(_CHECKPOINT)
+    last = find_setting(_CHECKPOINT)
     if last is not None and last.changed_at <= now < last.changed_at + SCAN_INTERVAL:
         return None
     since: datetime = (now - FIRST_SCAN_PERIOD if last is None else min(last.changed_at, now)) - MARGIN

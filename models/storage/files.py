@@ -75,8 +75,7 @@ def purge_deleted(now: datetime) -> None:
 
 
 def _purge_names(setting: str, now: datetime, *, is_routine: bool) -> None:
-    with reading():
-        awaited = find_setting(setting)
+    awaited = find_setting(setting)
     if awaited is None:
         return
     delay = purge(awaited.value, now, is_routine=is_routine)

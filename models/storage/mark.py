@@ -83,8 +83,7 @@ def needs_mark(settings: Settings) -> bool:
 
 def read_mark() -> StoreMark | None:
     """Return the open database's mark, if it has recorded one."""
-    with reading():
-        row = find_setting(_SETTING)
+    row = find_setting(_SETTING)
     return None if row is None else StoreMark(**row.value)
 
 
