@@ -359,10 +359,7 @@ def job_with_result(job: Job) -> Job:
 
 def last_job_with_pages(job: Job) -> Job | None:
     """The latest of a document's earlier jobs that stored a complete or partial result."""
-    is_earlier = of_same_submission(job), Job.created_at < job.created_at, Job.parsed_path.is_null(False)
-    with reading():
-        found: Job | None = Job.select(Job, Document).join(Document).where(*is_earlier).order_by(*_NEWEST).first()
-    return found
+    return _find_newest(of_same_submission(job), Job.created_at < job.created_at, Job.parsed_path.is_null(False))
 
 
 def has_later_retry(job: Job) -> bool:
@@ -377,13 +374,10 @@ def _is_later_retry(job: Job) -> Any:
 
 def find_replacement(job: Job) -> Job | None:
     """Find the latest completed re-parse or retry of the job's document."""
+    return _find_newest(_is_later_retry(job), Job.state == JobState.COMPLETED)
+
+
+def _find_newest(*conditions: Any) -> Job | None:
     with reading():
-        found: Job | None = (
-            Job.select(Job, Document)
-            .join(Document)
-            .where(_is_later_retry(job), Job.state == JobState.COMPLETED)
-            .order_by(*_NEWEST)
-            .limit(1)
-            .get_or_none()
-        )
+        found: Job | None = Job.select(Job, Document).join(Document).where(*conditions).order_by(*_NEWEST).first()
     return found
