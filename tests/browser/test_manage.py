@@ -210,7 +210,7 @@ def test_several_files_are_submitted_and_cancelled_without_javascript(visit: Vis
     files = [{"name": name, "mimeType": "text/plain", "buffer": b"A letter"} for name in ("a.txt", "b.txt")]
     page.get_by_label("Files").set_input_files(files)
     page.get_by_role("button", name="Upload and parse").click()
-    page.get_by_role("link", name="Follow their progress").click()
+    page.get_by_role("link", name="follow the progress in the job list").click()
     page.get_by_label("Select all").check()
     page.get_by_role("button", name="Cancel selected").click()
     page.get_by_role("button", name="Cancel 2 jobs").click()

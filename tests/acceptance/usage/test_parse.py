@@ -328,7 +328,9 @@ def test_an_interrupted_run_resumes_without_duplicates(stop, simulator, start_pr
     assert run.wait() == (130 if stop == signal.SIGINT else -stop)
     assert "Traceback" not in run.output
     parse("in", "-o", "out", environment=environment)
-    assert (len(results()), job_states(), httpx.get(stats).json()["jobs_created"]) == (8, ["completed"] * 8, 8)
+    cancelled = re.search(r"Cancelled (\d+) unsent", run.output)  # Ctrl-C cancels what is not sent yet.
+    assert job_states() == ["cancelled"] * (int(cancelled[1]) if cancelled else 0) + ["completed"] * 8
+    assert (len(results()), httpx.get(stats).json()["jobs_created"]) == (8, 8)
 
 
 @pytest.mark.parametrize("then", ["simulator", "provider"])

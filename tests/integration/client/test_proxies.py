@@ -44,6 +44,7 @@ def no_proxy_variables(monkeypatch):
         ("http://GATE.example.test", "http://gate.example.test:8080", True),
         ("2001:db8::7/128", "http://[2001:db8::7]:8080", True),
         ("2001:db8::7", "http://[2001:db8::7]:8080", True),
+        ("[2001:db8::7]", "http://[2001:db8::7]:8080", True),
         ("2001:db8::/32", "http://gate.example.test", False),
     ],
 )

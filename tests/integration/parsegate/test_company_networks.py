@@ -91,8 +91,6 @@ def test_a_certificate_for_another_host_is_not_blamed_on_its_ca(url, certificate
 @pytest.mark.parametrize(
     ("name", "value"),
     [
-        ("NO_PROXY", "localhost,fd12:3456::/64"),
-        ("no_proxy", "[::1]"),
         ("HTTPS_PROXY", "ftp://me:hunter2@proxy"),
         ("SSL_CERT_FILE", "missing.pem"),
     ],

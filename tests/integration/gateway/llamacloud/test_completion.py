@@ -1,6 +1,7 @@
 """The long poll with which the SDK waits for a job: its outcomes, its limits, and who may use it."""
 
 import json
+import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -88,6 +89,11 @@ def held_outcome_of(connection):
     return headers["x-wait-outcome"], json.loads(body)["job"]["status"]
 
 
+def without_signatures(response):
+    """A link's expiry and signature change every second."""
+    return json.loads(re.sub(r"ends=\d+&signature=\w+", "", response.text))
+
+
 def test_a_finished_job_is_answered_as_by_get(site):
     job_id = site.parse()
     query = {"expand": ["markdown", "text_full", "usage"]}
@@ -96,7 +102,7 @@ def test_a_finished_job_is_answered_as_by_get(site):
     waited = site.http.get(path_of(job_id), params=query)
 
     assert outcome_of(waited) == ("met", "COMPLETED")
-    assert waited.json() == plain.json()
+    assert without_signatures(waited) == without_signatures(plain)
     assert set(waited.headers) - set(plain.headers) == {"x-wait-outcome"}
     assert "Page two." in site.sdk.parsing.get_completion(job_id, expand=["text_full"]).text_full
 
