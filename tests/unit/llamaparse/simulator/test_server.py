@@ -53,7 +53,7 @@ def test_stop_closes_the_port_and_ends_the_thread() -> None:
     assert httpx.get(f"{server.base_url}/_sim/stats").status_code == 200
     server.stop()
     server.stop()
-    assert set(threading.enumerate()) == before
+    assert set(threading.enumerate()) <= before  # A thread of an earlier test may end meanwhile.
     with pytest.raises(httpx.ConnectError):
         httpx.get(f"{server.base_url}/_sim/stats")
 
