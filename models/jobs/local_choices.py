@@ -21,6 +21,7 @@ from domain.errors import RequestConflict
 from domain.job.callers import Caller
 from domain.job.coverage import retryable_pages
 from domain.job.fallback import has_mock_pages, was_meant_to_be_local
+from domain.job.known_files import KnownFiles
 from domain.job.local_choice import KEPT_LOCAL, LOCAL_ONCE, EffectiveMode, JobMode, LocalFlags, choose_job_mode
 from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag
 from domain.job.states import JobState
@@ -68,6 +69,11 @@ def record_replaced_choice(last: Job, now: datetime) -> None:
     document = last.document
     if document.content_sha256 is not None and any(job.is_kept_local for job in _jobs_of_submission(last)):
         record_choices([document.content_sha256], document.tenant, document.user_id, now)
+
+
+def find_known_files(hashes: Sequence[str], reach: Reach) -> KnownFiles:
+    """The tags and choices within reach for the files with these SHA-256 hashes."""
+    return KnownFiles(find_tagged_contents(hashes, reach), find_kept_contents(hashes, reach))
 
 
 def find_kept_contents(hashes: Collection[str], reach: Reach) -> set[str]:

@@ -52,10 +52,12 @@ def find_by_content(hashes: Sequence[str], reach: Reach) -> list[Job]:
     return _latest_jobs(content_hash().in_(hashes), reach)
 
 
-def find_tagged_contents(hashes: Sequence[str], reach: Reach) -> set[str]:
-    """Those of the SHA-256 hashes that belong to a document in reach that has the tag and is not deleted."""
-    tagged = _latest_jobs(content_hash().in_(hashes) & is_local_only(), reach)
-    return {str(job.document.content_sha256) for job in tagged if is_protected(job)}
+def find_tagged_contents(hashes: Sequence[str], reach: Reach) -> dict[str, list[str | None]]:
+    """For each of the SHA-256 hashes, the latest jobs of the undeleted documents in reach that have it and the tag."""
+    tagged: dict[str, list[str | None]] = {}
+    for job in filter(is_protected, _latest_jobs(content_hash().in_(hashes) & is_local_only(), reach)):
+        tagged.setdefault(str(job.document.content_sha256), []).append(str(job.job_id))
+    return tagged
 
 
 def find_by_source(urls: Sequence[str], reach: Reach) -> list[Job]:

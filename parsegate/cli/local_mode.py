@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, Final
 
 import click
 
 from domain.errors import BadSetting
+from domain.job.known_files import KnownFiles
 from domain.settings import Mode, Settings
 from parsegate.cli.connection import call, uses_server_of_data_dir
 from parsegate.runtime.second_ledger import describe_local_reach
@@ -94,19 +95,6 @@ def describe_unshared_choice(mode: CommandMode, settings: Settings, status: Mapp
     if not mode.is_local_by_choice or status["simulator"] or not uses_server_of_data_dir(settings):
         return None
     return describe_local_reach(settings)
-
-
-@dataclass
-class KnownFiles:
-    """What a server remembers about some files, by their SHA-256 or URL.
-
-    Attributes:
-        tagged: for each file that has the tag `local-only`, the jobs of its documents. None stands for a colleague's.
-        kept_local: local mode was chosen for these, and the provider has not parsed them.
-    """
-
-    tagged: dict[str, list[str | None]] = field(default_factory=dict)
-    kept_local: set[str] = field(default_factory=set)
 
 
 def find_known_files(client: Client, hashes: Sequence[str], urls: Sequence[str] = ()) -> KnownFiles:

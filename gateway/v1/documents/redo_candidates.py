@@ -12,13 +12,13 @@ from typing import Final, NamedTuple, TypeVar
 from domain.errors import NotFound, ResultLost
 from domain.job.coverage import is_spreadsheet, is_word_or_slides
 from domain.job.document_extensions import has_document_extension
+from domain.job.known_files import Restriction
 from domain.job.local_kinds import has_local_kind
 from domain.reach import Reach
 from domain.result.long_pages import would_be_cut
 from gateway.http.threads import run_in
-from models.jobs.local_choices import find_kept_contents
+from models.jobs.local_choices import find_known_files
 from models.jobs.local_kinds import job_keeps_long_sheets
-from models.jobs.local_only import find_tagged_contents
 from models.jobs.redo import RedoSelection, count_kept_local, find_fallback_jobs
 from models.storage.merging import read_stored
 from models.storage.store import CHUNK_BYTES, Store
@@ -55,24 +55,25 @@ async def find_redo_candidates(
         found = await run_in(pool, find_fallback_jobs, wanted, selection, after=last)
         if not found:
             break
-        jobs = await run_in(pool, _without_contents, found, find_tagged_contents)
-        if not selection.upload_local:
-            untagged = len(jobs)
-            jobs = await run_in(pool, _without_contents, jobs, find_kept_contents)
-            kept_local += untagged - len(jobs)
+        restrictions = await run_in(pool, _find_restrictions, found, selection)
+        kept_local += restrictions.count(Restriction.CHOICE)
+        jobs = [job for job, restriction in zip(found, restrictions, strict=True) if restriction is None]
         verdicts = await map_concurrently(lambda job: run_in(pool, _is_never_uploaded, store, job), jobs)
         candidates += [job for job, is_left_out in zip(jobs, verdicts, strict=True) if not is_left_out]
         last = found[-1]
     return RedoCandidates(candidates[:limit], kept_local)
 
 
-def _without_contents(jobs: Sequence[Job], find: Callable[[Sequence[str], Reach], set[str]]) -> list[Job]:
-    """Leave out the jobs whose bytes `find` knows in their tenant."""
+def _find_restrictions(jobs: Sequence[Job], selection: RedoSelection) -> list[Restriction | None]:
+    """What keeps each job's bytes local in its tenant."""
     hashes = defaultdict(list)
     for job in jobs:
         hashes[job.tenant].append(str(job.document.raw_sha256))
-    known = {tenant: find(of_tenant, Reach(tenant)) for tenant, of_tenant in hashes.items()}
-    return [job for job in jobs if job.document.raw_sha256 not in known[job.tenant]]
+    known = {tenant: find_known_files(of_tenant, Reach(tenant)) for tenant, of_tenant in hashes.items()}
+    return [
+        known[job.tenant].restriction_of(str(job.document.raw_sha256), lifts_choice=selection.upload_local)
+        for job in jobs
+    ]
 
 
 async def map_concurrently(read: Callable[[Job], Awaitable[T]], jobs: Sequence[Job]) -> list[T]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -11,7 +12,8 @@ from typing import Any, NamedTuple
 import click
 
 from domain.errors import RequestRejected
-from domain.job.local_only import has_local_only_tag, with_local_only_tag
+from domain.job.known_files import KnownFiles, Restriction, restricted_fields
+from domain.job.local_only import has_local_only_tag
 from domain.job.non_documents import NON_DOCUMENT_WARNING
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.money import show_quote
@@ -20,7 +22,6 @@ from parsegate.cli.formatting import pluralize
 from parsegate.cli.local_mode import (
     STAYS_LOCAL,
     CommandMode,
-    KnownFiles,
     describe_kept,
     describe_unshared_choice,
     find_known_files,
@@ -121,23 +122,18 @@ def _with_own_fields(
 ) -> list[FileSubmission]:
     """Add to the command's `fields` what each file, given with its hash, needs."""
     submissions = []
-    tagged = 0
-    kept = 0
+    restrictions = Counter[Restriction | None]()
     for path, sha256 in files:
-        own: dict[str, Any] = {}
-        if sha256 in known.tagged:
-            own["tags"] = with_local_only_tag(fields.get("tags", ()))
-            tagged += 1
-        elif mode.has_upload_flag:
+        restriction = known.restriction_of(sha256, lifts_choice=mode.uploads_local)
+        restrictions[restriction] += 1
+        own = restricted_fields(fields, restriction)
+        if restriction is None and mode.has_upload_flag:
             own["upload_local"] = True
-        elif sha256 in known.kept_local and not mode.uploads_local and not mode.is_local_by_choice:
-            own["keep_local"] = True
-            kept += 1
-        submissions.append(FileSubmission(path, {**fields, **own}))
-    if tagged:
+        submissions.append(FileSubmission(path, own))
+    if tagged := restrictions[Restriction.TAG]:
         number = pluralize(tagged, "file")
         click.echo(f"Not sent to LlamaParse, because of an earlier tag local-only: {number}.", err=True)
-    if kept:
+    if (kept := restrictions[Restriction.CHOICE]) and not mode.is_local_by_choice:
         click.echo(describe_kept(kept), err=True)
     return submissions
 

@@ -11,9 +11,10 @@ import os
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final
 
+from domain.job.known_files import KnownFiles
 from domain.job.local_only import has_local_only_tag
 from domain.job.states import WAITING
-from parsegate.cli.local_mode import KnownFiles, find_known_files
+from parsegate.cli.local_mode import find_known_files
 from parsegate.cli.parse.inputs.finder import URL_SOURCE, Input
 from parsegate.cli.parse.plan.planner import Version, read_input
 from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
