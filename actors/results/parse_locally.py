@@ -16,6 +16,7 @@ from domain.job import events
 from domain.job.coverage import needed_pages
 from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.local_kinds import LocalKind, has_local_kind, ignored_option_warnings, local_kind_of
+from domain.job.non_documents import UNKNOWN_TYPE_NOT_UPLOADED, is_non_document
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part, last_part, undivided_part
 from domain.job.states import AttemptState, JobState, Provenance
@@ -31,6 +32,7 @@ from models.storage.merging import NO_PAGES, read_stored
 from models.storage.result_archive import write_archive
 from models.storage.store import staged_path
 from models.tables import Attempt, Job
+from parsegate_local.examined_file import ExaminedFile
 
 
 def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why: str) -> None:
@@ -108,11 +110,18 @@ def _parse(context: Context, job: Job) -> ParsedDocument:
     return parse_pages(context, job, str(needed_pages(job)))
 
 
+def _has_unknown_type(context: Context, job: Job) -> bool:
+    with open_document(context.store, job) as content:
+        return ExaminedFile(context.parsers, content, job.document.filename).has_unknown_type
+
+
 def _parse_local_kind(context: Context, job: Job, kind: LocalKind) -> ParsedDocument:
     """Parse the whole file. The result, or the error, says why the provider did not get it."""
     try:
         parsed = parse_pages(context, job, str(PageSet.selected_by({})))
     except DocumentRefused as error:
+        if is_non_document(job) and _has_unknown_type(context, job):
+            raise DocumentRefused(UNKNOWN_TYPE_NOT_UPLOADED, reason="UNSUPPORTED_FILE_TYPE") from error
         raise DocumentRefused(f"{error} {kind.refusal_ending}", reason=error.reason) from error
     pages = tuple(replace(page, reason=kind.name) for page in parsed.pages)
     warnings = (kind.warning, *parsed.warnings, *ignored_option_warnings(job, kind))

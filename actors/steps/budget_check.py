@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import asdict, replace
-from functools import partial
 from typing import Final
 
 from actors.admission.admit import admit_at_once, admit_waiting
@@ -35,7 +34,7 @@ from models.jobs.snapshot import Snapshot
 from models.leases import ADMISSION_ENQUEUED
 from models.storage.document_file import open_document
 from models.tables import Job
-from parsegate_local.file_types.non_documents import detect_non_document
+from parsegate_local.examined_file import ExaminedFile
 
 MAX_PAGES: Final = 1_000_000
 """A higher page count indicates a broken or hostile file."""
@@ -138,10 +137,9 @@ def _count_pages(context: Context, job: Job) -> PageCount:
     document = job.document
     try:
         with context.counter_bulkhead.permit(job.tenant), open_document(context.store, job) as content:
-            counted = context.parsers.count(content, document.filename)
-            is_withheld = job.documents_only and detect_non_document(content, document.filename)
-            has_long_sheet = partial(context.parsers.has_long_sheet, content, document.filename)
-            count = count_for_job(job, counted, is_withheld=is_withheld, has_long_sheet=has_long_sheet)
+            file = ExaminedFile(context.parsers, content, document.filename)
+            counted = file.pages
+            count = count_for_job(job, file)
     except FileArchived:
         raise
     except NotFound as error:

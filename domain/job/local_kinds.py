@@ -7,12 +7,12 @@ kind only if its rule applies to the request, so later steps go by the kind.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from domain.job.documents import ENCODED_TEXT, LONG_SHEET, NON_DOCUMENT, PageCount
 from domain.job.encoded_text import ENCODED_TEXT_WARNING, NOT_UPLOADED, as_ordinary_text
 from domain.job.local_only import own_mode
-from domain.job.long_sheets import LONG_SHEET_NOT_UPLOADED, LONG_SHEET_WARNING
+from domain.job.long_sheets import LONG_SHEET_NOT_UPLOADED, LONG_SHEET_WARNING, RequestTerms, keeps_long_sheets
 from domain.job.non_documents import NON_DOCUMENT_NOT_UPLOADED, NON_DOCUMENT_WARNING
 from domain.job.routing import provider_options
 from domain.job.rows import JobRow
@@ -43,18 +43,32 @@ LOCAL_KINDS: Final[Mapping[str, LocalKind]] = {
 }
 
 
-def count_for_request(count: PageCount, mode: Mode | None, *, is_withheld: bool) -> PageCount:
-    """The count to price a request by. A file to which both rules apply is encoded text.
+class FileFacts(Protocol):
+    """What a file is, whatever the request. Finding a fact may take time, so it is read only if it matters."""
 
-    Args:
-        mode: the one that the submitter chose. With `real`, encoded text is ordinary text.
-        is_withheld: the request has `documents_only`, and its file is not a document.
+    @property
+    def pages(self) -> PageCount: ...
+
+    @property
+    def is_non_document(self) -> bool: ...
+
+    @property
+    def has_long_sheet(self) -> bool: ...
+
+
+def count_for_request(file: FileFacts, terms: RequestTerms) -> PageCount:
+    """The count to price a request by. Its kind says whether the file is uploaded, and the first rule that fits wins.
+
+    A count of a local kind is always an estimate, because a job stores no other count.
     """
-    if mode is Mode.REAL:
-        count = as_ordinary_text(count)
-    if is_withheld and count.kind != ENCODED_TEXT:
-        # Always an estimate, because a job stores no other count.
+    count = as_ordinary_text(file.pages) if terms.mode is Mode.REAL else file.pages
+    if count.kind == ENCODED_TEXT:
+        return count
+    if terms.documents_only and file.is_non_document:
         return PageCount(count.pages, guessed=True, kind=NON_DOCUMENT)
+    # A result of local mode needs no other reason to be local.
+    if terms.mode is not Mode.LOCAL and keeps_long_sheets(terms) and file.has_long_sheet:
+        return PageCount(count.pages, guessed=True, kind=LONG_SHEET)
     return count
 
 

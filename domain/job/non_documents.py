@@ -1,8 +1,8 @@
 """The rule that a job with `documents_only` uploads nothing but a document, whatever its mode.
 
 A private key, a ``.json`` file and plain text under a name that is not a document's are often settings or secrets,
-which a command picks up with the documents around them. `parsegate_local.file_types.non_documents` detects them, and
-`domain.job.local_kinds` has them parsed locally.
+which a command picks up with the documents around them. So are the databases and archives, of a type that no parser
+reads. `parsegate_local.file_types.non_documents` detects them, and `domain.job.local_kinds` has them parsed locally.
 """
 
 from __future__ import annotations
@@ -20,6 +20,10 @@ NON_DOCUMENT_WARNING: Final = (
 """Keep the wording, because stored results have it."""
 NON_DOCUMENT_NOT_UPLOADED: Final = f"It was not uploaded, because it is {WHAT_IS_NO_DOCUMENT}. {HOW_TO_SEND}"
 """Ends a refusal."""
+UNKNOWN_TYPE_NOT_UPLOADED: Final = (
+    "It is not a document, so it was not uploaded: neither its name nor its content is of a type that LlamaParse reads."
+)
+"""The whole refusal of such a file. It gives no way to send it, because the provider would refuse it too."""
 
 
 def is_non_document(job: JobRow) -> bool:

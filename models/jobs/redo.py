@@ -277,7 +277,9 @@ def check_retryable(job: Job, flags: LocalFlags = NO_FLAGS) -> None:
     # The result need not be outdated: this is also how it gets the correction of a rare fault.
     can_improve = job.state == JobState.COMPLETED and (retryable_pages(job) or has_earlier_version(job))
     if flags.upload_local and (kind := local_kind_of(job)) is not None:
-        raise RequestConflict(kind.refusal_ending, reason="stays_local")
+        # The refusal of a file that no parser reads has its own reason for not uploading it.
+        refusal = job.message if job.reason == "UNSUPPORTED_FILE_TYPE" else None
+        raise RequestConflict(refusal or kind.refusal_ending, reason="stays_local")
     can_upload = flags.upload_local and _has_pages_to_upload(job)
     if job.state not in WITHOUT_RESULT and not can_improve and not can_upload:
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+import os
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -35,6 +36,22 @@ def read_status(client: Client) -> dict[str, Any]:
             "local. Upgrade it. Nothing was sent."
         )
     return status
+
+
+def fields_for_inputs(arguments: Iterable[str], given: Mode | None) -> dict[str, Any]:
+    """The field that keeps non-documents and long sheets local. Only the only input, with ``--mode real``, lacks it.
+
+    That is one file, URL or standard input, and not a folder or a pattern that finds one.
+    """
+    inputs = set(arguments)
+    is_only_input = len(inputs) == 1 and _names_one_file(*inputs)
+    return {} if is_only_input and given is Mode.REAL else {"documents_only": True}
+
+
+def _names_one_file(argument: str) -> bool:
+    if os.path.exists(argument):
+        return not os.path.isdir(argument)
+    return argument == "-" or "://" in argument
 
 
 @dataclass(frozen=True)

@@ -1,10 +1,11 @@
 """Detects the files to which the rule in `domain.job.non_documents` applies. It does not search for secrets.
 
-It reads a bounded amount and opens no archive, so it is safe outside the sandbox.
+It reads a bounded amount and opens no archive itself, so it is safe outside the sandbox.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import BinaryIO, Final
 
 from domain.job.document_extensions import has_document_extension
@@ -15,6 +16,11 @@ from parsegate_local.file_types.text_kind import is_html_export, is_office_xml
 _JSON_SUFFIX: Final = ".json"
 _KEY_SUFFIX: Final = ".key"
 """Keynote's extension, and that of many keys. A presentation is a ZIP archive."""
+_RTF_MAGIC: Final = b"{\\rtf"
+_ARCHIVE_SUFFIXES: Final = frozenset({".7z", ".cab", ".cpio", ".dmg", ".gz", ".img", ".iso", ".rar", ".tar"})
+"""Such a file can have a PDF near its start, which would pass for the file's own type."""
+_NUMBERED_TYPES: Final = {".123": (b"\0\0\x02\0", b"\0\0\x1a\0"), ".602": (b"@CT ",)}
+"""How the files of Lotus 1-2-3 and T602 start. The provider reads them, but their extensions alone say too little."""
 
 
 def detect_non_document(content: BinaryIO, filename: str) -> bool:
@@ -27,12 +33,35 @@ def detect_non_document(content: BinaryIO, filename: str) -> bool:
     if not may_name_non_document(filename):
         return False
     content.seek(0)
-    if content.read(HEAD_BYTES).startswith((*ZIP_MAGIC, b"{\\rtf")):
+    if content.read(HEAD_BYTES).startswith((*ZIP_MAGIC, _RTF_MAGIC)):
         return False
     kind = file_kind(content, filename)
     if kind == "text":
         return not is_office_xml(content) and not is_html_export(content, filename)
     return kind == "unknown" and file_suffix(filename) == _KEY_SUFFIX
+
+
+def detect_unknown_type(content: BinaryIO, filename: str, detect_extension: Callable[[], str | None]) -> bool:
+    """Whether neither a file's name nor its bytes are of a type that a parser reads, as for a database or a backup.
+
+    Args:
+        detect_extension: looks into a ZIP archive or an Office container, which only the sandbox opens.
+    """
+    if has_document_extension(filename):
+        return False
+    suffix = file_suffix(filename)
+    content.seek(0)
+    head = content.read(HEAD_BYTES)
+    if head.startswith((_RTF_MAGIC, *_NUMBERED_TYPES.get(suffix, ()))):
+        return False
+    if head.startswith(ZIP_MAGIC):
+        return detect_extension() is None
+    kind = file_kind(content, filename)
+    if kind == "old_office":
+        return detect_extension() is None
+    if kind == "pdf" and suffix in _ARCHIVE_SUFFIXES:
+        return not head.startswith(b"%PDF-")
+    return kind == "unknown"
 
 
 def has_json_name(filename: str) -> bool:

@@ -139,15 +139,7 @@ class RetryQuotes(Resource):
             return  # It was never downloaded.
         with suppress(NotFound, RequestRejected, Problem):
             counted = await self._counting.count_stored(self._store, document.raw_path, document.filename, job.tenant)
-            count = await run_in(
-                self._pool,
-                lambda: count_for_job(
-                    job,
-                    counted.pages,
-                    is_withheld=job.documents_only and counted.is_non_document,
-                    has_long_sheet=lambda: counted.has_long_sheet,
-                ),
-            )
+            count = await run_in(self._pool, count_for_job, job, counted)
             job.pages = count.pages
             job.pages_guessed = count.guessed
             job.page_count = asdict(count)

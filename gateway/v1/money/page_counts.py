@@ -21,11 +21,10 @@ from domain.job.documents import LONG_SHEET, NON_DOCUMENT, PageCount
 from domain.job.encoded_text import as_ordinary_text
 from domain.job.local_kinds import LOCAL_KINDS, count_for_request
 from domain.job.local_only import own_mode
-from domain.job.long_sheets import as_long_sheet, has_sheets, keeps_long_sheets
+from domain.job.long_sheets import RequestTerms, has_sheets
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.routing import ROUTED_KINDS
 from domain.job.submission import Submission, safe_filename
-from domain.settings import Mode
 from gateway.http.auth import bearer_of
 from gateway.http.bulkhead import Bulkhead
 from gateway.http.forms import Fields, file_missing, read_form
@@ -36,7 +35,7 @@ from gateway.http.threads import run_in
 from gateway.v1.documents.submission import FIELDS, FILE, form_fields, json_fields
 from llamaparse.file_names import upload_name
 from models.storage.store import Store
-from parsegate_local.file_types.non_documents import detect_non_document
+from parsegate_local.examined_file import ExaminedFile
 from parsegate_local.file_types.size_limit import size_refusal
 from parsegate_local.pool import MAX_CHILDREN, ParserPool
 
@@ -159,13 +158,8 @@ class Counted:
 
     def in_mode_of(self, submission: Submission) -> Counted:
         """The document as this submission is priced for it."""
-        is_withheld = submission.documents_only and self.is_non_document
-        mode = own_mode(submission)
-        pages = count_for_request(self.pages, mode, is_withheld=is_withheld)
-        may_be_bought = pages.kind not in LOCAL_KINDS and mode is not Mode.LOCAL
-        if self.has_long_sheet and may_be_bought and keeps_long_sheets(mode, submission.options):
-            pages = as_long_sheet(pages)
-        return replace(self, pages=pages)
+        terms = RequestTerms(own_mode(submission), submission.documents_only, submission.options)
+        return replace(self, pages=count_for_request(self, terms))
 
 
 @dataclass(frozen=True)
@@ -281,7 +275,7 @@ class PageCounter:
             pages,
             upload_name=name,
             size_refusal=size_refusal(content, filename),
-            is_non_document=detect_non_document(content, filename),
+            is_non_document=ExaminedFile(self._parsers, content, filename).is_non_document,
             has_long_sheet=has_sheets(pages) and self._has_long_sheet(content, filename, counts),
         )
 

@@ -24,6 +24,7 @@ from parsegate.cli.local_mode import (
     CommandMode,
     describe_kept,
     describe_unshared_choice,
+    fields_for_inputs,
     find_known_files,
     read_status,
     record_choices,
@@ -65,9 +66,7 @@ def plan_submissions(
         click.echo(STAYS_LOCAL, err=True)
     if (warning := describe_unshared_choice(mode, settings, status)) is not None:
         click.echo(warning, err=True)
-    shared = {**fields, **mode.fields}
-    if given is not Mode.REAL or len(files) > 1:
-        shared["documents_only"] = True
+    shared = {**fields, **mode.fields, **fields_for_inputs(map(str, files), given)}
     if "documents_only" in shared and not mode.is_local and not dry_run:
         _note_non_documents(files)
     if has_local_only_tag(fields.get("tags", ())):

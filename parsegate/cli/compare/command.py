@@ -25,6 +25,7 @@ from parsegate.cli.compare.page import check_writable, compare_page, write_repor
 from parsegate.cli.compare.provider import PageJobs
 from parsegate.cli.compare.survey import Survey
 from parsegate.cli.connection import has_server
+from parsegate.cli.local_mode import fields_for_inputs
 from parsegate.cli.output import print_location_warnings
 from parsegate.cli.parse.inputs.finder import OTHER_TYPE, PRIVATE_KEY, Finder, Input
 from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
@@ -106,7 +107,7 @@ def compare(
         raise click.UsageError("Name the report with -o REPORT.html, or add --dry-run.")
     settings, console = read_settings(), Report(Path(), ())
     print_location_warnings(settings)
-    fields = {"tier": tier, "routing": "provider", "tags": ["compare"], "documents_only": True}
+    fields = {"tier": tier, "routing": "provider", "tags": ["compare"], **fields_for_inputs(paths, given=None)}
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     is_complete = True
     try:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import signal
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -16,11 +15,11 @@ from domain.errors import RequestRejected
 from domain.job.local_only import has_local_only_tag
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice
-from parsegate.cli.local_mode import upload_local_option
+from parsegate.cli.local_mode import fields_for_inputs, upload_local_option
 from parsegate.cli.output import print_location_warnings
 from parsegate.cli.parse.decisions.actions import Action
 from parsegate.cli.parse.decisions.outdated_results import RENEWAL_WARNINGS
-from parsegate.cli.parse.inputs.finder import Finder, Input, is_pattern
+from parsegate.cli.parse.inputs.finder import Finder, Input
 from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.jobs.job_requests import Jobs
 from parsegate.cli.parse.kept_local.local_choices import LocalChoices
@@ -114,8 +113,7 @@ def parse(
         check_single(len(set(paths)), "inputs")
         check_single(len(formats), "formats")
     run_mode = None if mode is None else MODES[mode]
-    if not (run_mode is Mode.REAL and _names_one_input(paths)):
-        fields = {**fields, "documents_only": True}
+    fields = {**fields, **fields_for_inputs(paths, run_mode)}
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         with output_folder(output) as folder, open_manifest(folder, report.note) as manifest:
@@ -177,12 +175,6 @@ def _check_output(output: str | None, flags: Mapping[str, bool]) -> None:
     for flag, is_given in flags.items():
         if is_given and output is None:
             raise click.UsageError(f"{flag} needs an output folder. Add -o DIR.")
-
-
-def _names_one_input(paths: Sequence[str]) -> bool:
-    """Whether the arguments are one file, URL or standard input, and not a folder or a pattern that finds one."""
-    [path, *others] = set(paths)
-    return not others and not os.path.isdir(path) and ("://" in path or not is_pattern(path))
 
 
 @dataclass

@@ -18,13 +18,13 @@ from domain.job.document_extensions import has_document_extension
 from domain.job.documents import ENCODED_TEXT, LONG_SHEET, NON_DOCUMENT, PageCount
 from domain.job.duplicates import work_key
 from domain.job.local_kinds import LOCAL_KINDS, count_for_request
-from domain.job.long_sheets import as_long_sheet, has_sheets, keeps_long_sheets
+from domain.job.long_sheets import RequestTerms
 from domain.job.page_sets import PageSet
 from domain.job.routing import Unrouted, why_unrouted
 from llamaparse.file_names import upload_name
 from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.savings.readers import Readers
-from parsegate_local.file_types.non_documents import detect_non_document
+from parsegate_local.examined_file import ExaminedFile
 from parsegate_local.file_types.size_limit import LARGE_MAILBOX_ADVICE, size_refusal
 from parsegate_local.file_types.text_kind import is_mailbox
 from parsegate_local.pool import ParserInternalError, ParserPool
@@ -229,17 +229,14 @@ def _count(parsers: ParserPool, options: Mapping[str, Any], item: Input, *, docu
     """Count a file's pages, or return why it cannot be priced."""
     try:
         with open(item.location, "rb") as content:
-            count = parsers.count(content, item.filename)
-            is_withheld = documents_only and detect_non_document(content, item.filename)
-            count = count_for_request(count, mode=None, is_withheld=is_withheld)
-            may_be_cut = has_sheets(count) and keeps_long_sheets(mode=None, options=options)
-            if may_be_cut and parsers.has_long_sheet(content, item.filename):
-                count = as_long_sheet(count)
+            file = ExaminedFile(parsers, content, item.filename)
+            count = count_for_request(file, RequestTerms(None, documents_only, options))
             if count.kind == "pdf" and count.guessed:
                 return _why_unreadable(parsers, content, item.filename)
             if count.kind in LOCAL_KINDS and (refusal := size_refusal(content, item.filename)):
                 return refusal
-            if count.kind not in LOCAL_KINDS and not has_document_extension(name_for_provider(parsers, item)):
+            is_read_locally = count.kind in LOCAL_KINDS and not file.has_unknown_type
+            if not is_read_locally and not has_document_extension(name_for_provider(parsers, item)):
                 return "LlamaParse does not read this type of file."
     except OSError as error:
         return describe_read_error(error)

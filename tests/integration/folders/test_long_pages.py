@@ -57,6 +57,49 @@ def test_the_mode_real_buys_it_afterwards_and_only_once(site):
     assert is_whole("whole")
 
 
+@pytest.mark.parametrize("is_parsed", [False, True], ids=["new", "parsed before"])
+def test_the_mode_real_on_a_folder_keeps_it_whole_and_a_repeat_makes_no_job(site, is_parsed):
+    Path("in").mkdir()
+    Path("orders.xlsx").rename("in/orders.xlsx")
+    billed, jobs = site.billed(), len(site.jobs())
+    if is_parsed:
+        site.run("parse", "in", "-o", "out")
+
+    outcomes = [site.run("parse", "in", "-o", "out", "--mode", "real") for _ in range(2)]
+
+    assert [(outcome.status, outcome.price, outcome.cost) for outcome in outcomes] == [(0, 0, 0)] * 2
+    assert (is_whole(), site.billed(), len(site.jobs())) == (True, billed, jobs + 1)
+    assert "only input" in outcomes[0].output
+
+    bought = site.run("parse", "in/orders.xlsx", "-o", "out", "--mode", "real")
+    assert 0 < bought.cost == site.billed() - billed
+
+
+@pytest.mark.parametrize(
+    "flags", [["--pages", "1"], ["--options", '{"output_options": {"max_rows_per_table": 30}}']], ids=["pages", "rows"]
+)
+def test_an_option_buys_it_in_a_folder(site, flags):
+    billed = site.billed()
+    assert 0 < site.run("parse", ".", "-o", "out", *flags).cost == site.billed() - billed
+
+
+def test_submit_buys_it_only_as_the_only_input(site):
+    Path("prod.env").write_text("A=1")
+    billed = site.billed()
+    site.run("submit", "orders.xlsx", "prod.env", "--mode", "real")
+    site.finish_jobs()
+    assert site.billed() == billed
+
+    site.run("submit", "orders.xlsx", "--mode", "real")
+    site.finish_jobs()
+    assert site.billed() > billed
+
+
+def test_the_only_input_is_bought_for_another_folder_too(site):
+    parse(site)
+    assert parse(site, "--mode", "real", folder="bought", uploads=1).cost > 0
+
+
 def test_going_live_keeps_it_whole(site):
     site.set_key(False)
     parse(site)
@@ -65,12 +108,14 @@ def test_going_live_keeps_it_whole(site):
     assert ("1 unchanged" in parse(site).output, is_whole()) == (True, True)
 
 
-def test_an_ended_job_of_the_mode_real_is_not_retried_by_a_run_that_was_quoted_as_free(site):
+@pytest.mark.parametrize("arguments", [["orders.xlsx"], [".", "--mode", "real"]], ids=str)
+def test_an_ended_job_of_the_mode_real_is_not_retried_by_a_run_that_was_quoted_as_free(site, arguments):
     with site.budget(0):
         assert site.run("parse", "orders.xlsx", "-o", "out", "--mode", "real").status != 0
         site.http.post(f"/v1/documents/{site.jobs()[0]['job_id']}/cancel")
-    parse(site)
-    assert is_whole()
+    billed = site.billed()
+    site.run("parse", *arguments, "-o", "out")
+    assert (is_whole(), site.billed()) == (True, billed)
 
 
 @pytest.mark.parametrize("flags", [[], ["--retry-failed"], ["--mode", "local"], ["--mode", "real"]], ids=str)

@@ -41,7 +41,11 @@ def redo(site, **fields):
     return site.http.post("/v1/redo", json={"provenance": "mock", **fields}).raise_for_status().json()
 
 
-@pytest.mark.parametrize("fields", [{}, {"mode": "hybrid"}, {"routing": "auto"}, {"split": "true"}], ids=str)
+@pytest.mark.parametrize(
+    "fields",
+    [{}, {"mode": "hybrid"}, {"mode": "real", "documents_only": "true"}, {"routing": "auto"}, {"split": "true"}],
+    ids=str,
+)
 def test_it_is_whole_and_free_as_quoted_and_needs_no_budget(site, fields):
     daily_budget(site, 0)
     for name, content in {"orders.xlsx": LONG, "orders.csv": csv_of(100), "last.xlsx": sheets_of(1, 100)}.items():

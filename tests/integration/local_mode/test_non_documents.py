@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 from tests.integration.local_mode.installation import CREDITS, KEYLESS, LIVE, PAGE_CREDITS, sha256_of, write
-from tests.support.samples.non_documents import NON_DOCUMENTS, POINTER, SETTINGS, keynote
+from tests.support.samples.non_documents import NON_DOCUMENTS, POINTER, SETTINGS, keynote, unknown_types
+from tests.support.samples.office import docx
 
 
 @pytest.fixture
@@ -110,6 +111,69 @@ def test_documents_with_similar_names_and_contents_are_bought(site):
 
     assert sorted(site.uploads) == sorted(map(sha256_of, every_file()))
     assert outcome.cost == site.bill == CREDITS + PAGE_CREDITS
+
+
+@pytest.fixture
+def among_unknown_types(site):
+    """The hash of the only document in a folder of databases and archives."""
+    content = write("in/a.pdf")
+    for name, stored in unknown_types().items():
+        Path("in", name).write_bytes(stored)
+    return content
+
+
+@pytest.mark.parametrize("flags", [[], ["--mode=real"]], ids=str)
+def test_parse_refuses_unknown_types_without_advice_to_send_them(any_site, among_unknown_types, flags):
+    command = ["parse", *every_file(), "-o", "out", *flags]
+
+    outcome = any_site.command(*command, status=1)
+
+    assert outcome.price == outcome.cost == CREDITS
+    refused = [job for job in any_site.jobs() if job["filename"] != "a.pdf"]
+    assert {job["filename"] for job in refused} == set(unknown_types())
+    assert {(job["reason"], job["is_non_document"]) for job in refused} == {("UNSUPPORTED_FILE_TYPE", True)}
+    assert "not a document" in outcome.output
+    assert "--mode real" not in outcome.output
+    any_site.command(*command, status=1)
+    assert len(any_site.jobs()) == len(refused) + 1
+    any_site.command(*command, "--retry-failed", status=1)
+    any_site.assert_bought(among_unknown_types)
+
+
+def test_no_other_command_uploads_an_unknown_type(site, among_unknown_types):
+    outputs = [site.command("submit", *every_file()).output]
+    site.finish_jobs()
+    for job in site.jobs():
+        for flags in ([], ["--upload-local"]):
+            outputs.append(site.command("jobs", "retry", job["job_id"], *flags, status=None).output)
+            site.finish_jobs()
+    outputs.append(site.command("compare", *every_file(), "-o", "report.html", status=1).output)
+
+    assert (site.bill, set(site.uploads)) == (CREDITS, {among_unknown_types})
+    assert "--mode real" not in "".join(outputs)
+
+
+def test_an_unknown_type_is_sent_as_the_only_input_with_mode_real(site, among_unknown_types):
+    site.command("parse", "in/app.db", "-o", "out", status=1)
+    site.command("parse", "in/app.db", "-o", "out", "--mode", "real", status=1)
+    assert site.uploads == [sha256_of("in/app.db")]
+
+
+def test_a_word_file_named_zip_and_the_providers_other_types_are_uploaded(site):
+    Path("in").mkdir()
+    files = {
+        "letter.zip": docx("<w:p><w:r><w:t>Dear tenants</w:t></w:r></w:p>"),
+        "letter.pages": keynote(),
+        "letter.hwp": bytes(range(256)),
+        "sheet.123": b"\0\0\x1a\0" + bytes(range(256)),
+    }
+    for name, content in files.items():
+        Path("in", name).write_bytes(content)
+
+    outcome = site.command("parse", *every_file(), "-o", "out", status=None)
+
+    assert sorted(site.uploads) == sorted(map(sha256_of, every_file()))
+    assert outcome.cost == site.bill > 0
 
 
 @pytest.mark.parametrize("flags", [[], ["--mode=local"], ["--mode=real"]], ids=str)

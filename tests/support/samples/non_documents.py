@@ -1,5 +1,11 @@
 """Files that are not documents, and their nearest neighbours that are."""
 
+import gzip
+import io
+import sqlite3
+import tarfile
+from contextlib import closing
+
 from tests.support.samples.office import archive
 from tests.support.samples.private_keys import pem
 
@@ -16,6 +22,32 @@ NON_DOCUMENTS = {
     "key.txt": pem().encode(),
     "key.csv": pem().encode(),
 }
+
+
+def unknown_types():
+    """Files that neither parser reads, by their names."""
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.execute("CREATE TABLE passwords (password)")
+        stored = database.serialize()
+    return {
+        "app.db": stored,
+        "vault.kdbx": b"\x03\xd9\xa2\x9a\x67\xfb\x4b\xb5" + bytes(range(256)),
+        "dump.sql.gz": gzip.compress(SETTINGS, mtime=0),
+        "project.zip": archive({".env": SETTINGS, "report.pdf": b"%PDF-1.7"}),
+        "project.tar": _tar({"report.pdf": b"%PDF-1.7", ".env": SETTINGS}),
+        "backup.123": bytes(range(256)),
+        "setup.msi": b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1" + bytes(2000),
+    }
+
+
+def _tar(files):
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as tar:
+        for name, content in files.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(content)
+            tar.addfile(member, io.BytesIO(content))
+    return packed.getvalue()
 
 
 def keynote():

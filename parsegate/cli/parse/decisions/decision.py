@@ -155,9 +155,9 @@ def _sends_local_kind(entry: Entry, run: Run, facts: Facts) -> bool:
     """Whether this run uploads a file that an earlier one parsed locally because of what it is."""
     latest = facts.jobs[0] if facts.jobs else None
     if latest is not None and latest.is_non_document:
-        return run.sends_non_documents
+        return run.sends_any_file
     has_long_sheet = entry.has_long_sheet or (latest is not None and latest.has_long_sheet)
-    return has_long_sheet and run.has_mode_real and run.origin != Origin.LOCAL_PARSER
+    return has_long_sheet and run.sends_any_file and run.origin != Origin.LOCAL_PARSER
 
 
 def _was_bought_since(entry: Entry, result: Job | None) -> bool:
@@ -174,8 +174,10 @@ def _is_local_in_paid_run(job: Job, run: Run) -> bool:
 
 def _try_again(failed: Job, run: Run, facts: Facts) -> Decision:
     """Retry a job, unless that would treat encoded text or a long sheet otherwise than the run's quote does."""
-    would_upload = failed.mode == Mode.REAL or any(job.paid_pages for job in facts.jobs)
-    if (facts.has_encoded_text or facts.has_long_sheet) and would_upload != run.has_mode_real:
+    has_paid_pages = any(job.paid_pages for job in facts.jobs)
+    if facts.has_encoded_text and (failed.mode == Mode.REAL or has_paid_pages) != run.has_mode_real:
+        return Decision(Action.SUBMIT, Reason.OTHER_PARSER)
+    if facts.has_long_sheet and (failed.sends_any_file or has_paid_pages) != run.sends_any_file:
         return Decision(Action.SUBMIT, Reason.OTHER_PARSER)
     return Decision(Action.RETRY, Reason.FAILED, failed)
 

@@ -23,7 +23,7 @@ class Run:
     split: bool = False
     is_routed: bool = False
     has_mode_real: bool = False
-    """``--mode real``, with which encoded text and long sheets are uploaded too."""
+    """``--mode real``, with which encoded text is uploaded too."""
     has_document_id: bool = False
     """With ``--document-id``, another idempotency key does not give another document."""
     verifies_pages: bool = False
@@ -34,7 +34,8 @@ class Run:
     """The run uses the provider, but local mode was chosen for the input earlier. `origin` is the local parser too."""
     is_non_document: bool = False
     """The input is no document, and this run does not send it. `origin` is the local parser too."""
-    sends_non_documents: bool = False
+    sends_any_file: bool = False
+    """It is the only input, with ``--mode real``, so it is uploaded even if it is no document or has a long sheet."""
     local_version: int = FIRST_LOCAL_VERSION
     """See `Server`."""
     server_mode: Mode
@@ -66,7 +67,7 @@ class Facts:
     has_encoded_text: bool = False
     """The input is encoded text. This is only looked up for a job without a result."""
     has_long_sheet: bool = False
-    """The provider would cut one of its sheets. This is only looked up for a failed job of another mode."""
+    """The provider would cut one of its sheets. This is only looked up for a failed job with other terms."""
     has_truncated_source: bool = False
     """The input is encoded text, and one of the jobs has a truncated result of its raw source."""
     is_edited: bool = False

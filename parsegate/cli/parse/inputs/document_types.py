@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import os
 import re
-from typing import BinaryIO, Final
+from typing import Final
 
 from domain.errors import RequestRejected
 from domain.job.document_extensions import has_document_extension
-from parsegate_local.file_types.file_kind import HEAD_BYTES, ZIP_MAGIC, file_kind, file_suffix, reject_media
+from parsegate_local.examined_file import ExaminedFile
+from parsegate_local.file_types.file_kind import file_size, file_suffix, reject_media
 from parsegate_local.file_types.lfs_pointers import reject_lfs_pointer
 from parsegate_local.file_types.non_documents import has_json_name
 from parsegate_local.pool import ParserInternalError, ParserPool
@@ -26,8 +27,6 @@ _CLUTTER_NAMES: Final = (
     r"@eadir|.*@syno(eastream|resource)|[#@]recycle|[#~]snapshot|@recently-snapshot",
 )
 _CLUTTER: Final = re.compile("|".join(_CLUTTER_NAMES), re.IGNORECASE | re.DOTALL)
-_ARCHIVE_SUFFIXES: Final = frozenset({".7z", ".cab", ".cpio", ".dmg", ".gz", ".img", ".iso", ".rar", ".tar"})
-"""Such a file can have a PDF near its start, which would pass for the file's own type."""
 _SHORTCUT_SUFFIXES: Final = frozenset(
     {
         *(".url", ".lnk", ".website", ".appref-ms", ".library-ms", ".search-ms"),  # Windows
@@ -59,21 +58,10 @@ def has_readable_type(path: str, parsers: ParserPool) -> bool:
         with open(path, "rb") as content:
             reject_media(content, name)
             reject_lfs_pointer(content)
-            return has_json_name(name) or _has_readable_content(content, name, parsers)
+            if has_json_name(name):
+                return True
+            return file_size(content) > 0 and not ExaminedFile(parsers, content, name).has_unknown_type
     except RequestRejected:
         return False
     except (OSError, ParserInternalError):
         return True
-
-
-def _has_readable_content(content: BinaryIO, name: str, parsers: ParserPool) -> bool:
-    content.seek(0)
-    head = content.read(HEAD_BYTES)
-    if head.startswith(b"{\\rtf"):
-        return True
-    # Only the sandbox opens archives and Office's containers.
-    if head.startswith(ZIP_MAGIC) or (kind := file_kind(content, name)) == "old_office":
-        return parsers.detect_extension(content) is not None
-    if kind == "pdf" and file_suffix(name) in _ARCHIVE_SUFFIXES:
-        return head.startswith(b"%PDF-")
-    return kind not in {"empty", "unknown"}

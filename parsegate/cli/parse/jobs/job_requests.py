@@ -89,7 +89,7 @@ class Jobs:
             verifies_pages=server.verifies_pages,
             local_version=server.local_version,
             is_local_only=False,
-            sends_non_documents="documents_only" not in fields,
+            sends_any_file="documents_only" not in fields,
             server_mode=server.active_mode,
         )
 
@@ -171,11 +171,11 @@ class Jobs:
         may_be_retried = any(not job.is_completed for job in jobs)
         is_truncated = any(job.is_completed and job.truncated for job in jobs)
         failed = [job for job in jobs[:1] if job.has_ended and not job.is_completed]
-        has_other_mode = any((job.mode == Mode.REAL) != self._run.has_mode_real for job in failed)
+        has_other_terms = any(job.sends_any_file != self._run.sends_any_file for job in failed)
         return replace(
             facts,
             jobs=jobs,
-            has_long_sheet=has_other_mode and self._has_long_sheet(task),
+            has_long_sheet=has_other_terms and self._has_long_sheet(task),
             has_encoded_text=may_be_retried and task.input.has_encoded_text(),
             has_truncated_source=is_truncated and task.input.has_encoded_text(),
             is_renewal_free=task.is_renewal_free,
@@ -390,7 +390,7 @@ class Jobs:
     def _is_cut(self, task: Task, job: Job) -> bool:
         """Whether a key brought back a paid result of a long sheet, which a new job reads whole and for free."""
         is_earlier_result = job.correlation_id != task.correlation_id and job.is_completed and job.paid_pages > 0
-        return is_earlier_result and not self._run.has_mode_real and self._has_long_sheet(task)
+        return is_earlier_result and not self._run.sends_any_file and self._has_long_sheet(task)
 
     def _has_long_sheet(self, task: Task) -> bool:
         return is_quoted_as_long_sheet(self._server.client, task, self._fields)

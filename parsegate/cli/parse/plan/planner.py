@@ -178,9 +178,7 @@ class Planner:
         return item.is_non_document() and (self._fields.get("mode") == Mode.REAL or not item.has_encoded_text())
 
     def _is_up_to_date(self, entry: Entry, origin: Origin) -> bool:
-        if entry.is_non_document and "documents_only" not in self._fields:
-            return False
-        if entry.has_long_sheet and self._fields.get("mode") == Mode.REAL:
+        if (entry.is_non_document or entry.has_long_sheet) and "documents_only" not in self._fields:
             return False
         return is_up_to_date(entry, origin, self._server.local_version) and self._writer.is_complete(entry)
 

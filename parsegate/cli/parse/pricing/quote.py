@@ -361,7 +361,7 @@ def is_renewal_free(client: Client, job: Job, task: Task) -> bool:
 
 
 def is_quoted_as_long_sheet(client: Client, task: Task, fields: Mapping[str, Any]) -> bool:
-    """Whether the server would parse the file locally because of a long sheet, unless the mode is real."""
+    """Whether the server would parse the file locally because of a long sheet, unless it is sent on purpose."""
     if task.input.is_url or task.stays_local or file_suffix(task.input.filename) not in SPREADSHEET_SUFFIXES:
         return False
     without_mode = {name: value for name, value in fields.items() if name != "mode"}

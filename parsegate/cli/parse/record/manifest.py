@@ -20,7 +20,7 @@ from uuid import uuid4
 from domain.errors import StoreUnavailable
 from domain.job.encoded_text import ENCODED_TEXT_WARNING
 from domain.job.local_version import FIRST_LOCAL_VERSION
-from domain.job.long_sheets import LONG_SHEET_WARNING
+from domain.job.long_sheets import LONG_SHEET_WARNINGS
 from domain.job.non_documents import NON_DOCUMENT_WARNING
 from domain.job.states import FINAL, JobState
 from parsegate.cli.parse.record.input_places import InputPlaces
@@ -162,7 +162,7 @@ class Entry:
     @property
     def has_long_sheet(self) -> bool:
         """Whether the result is local because the provider would cut a sheet."""
-        return LONG_SHEET_WARNING in self.warnings
+        return not LONG_SHEET_WARNINGS.isdisjoint(self.warnings)
 
     @property
     def has_local_kind(self) -> bool:

@@ -17,7 +17,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from domain.errors import ADD_CREDITS
 from domain.job.encoded_text import ENCODED_TEXT_WARNING, WHY_NOT_UPLOADED
-from domain.job.long_sheets import LONG_SHEET_WARNING, WHY_NOT_BOUGHT
+from domain.job.long_sheets import LONG_SHEET_WARNINGS, WHY_NOT_BOUGHT
 from domain.job.non_documents import NON_DOCUMENT_WARNING, WHAT_IS_NO_DOCUMENT
 from domain.job.states import JobState
 from domain.job.waiting import WaitCause
@@ -34,7 +34,7 @@ TRUNCATED_SOURCE_WARNING: Final = (
     f"This result is raw source, because {WHY_NOT_UPLOADED}. It stays truncated, and the rest is not bought. "
     "Instead of a retry, parse this file into a new output folder, which gives its text for free."
 )
-_WARNINGS_IN_SUMMARY: Final = frozenset({ENCODED_TEXT_WARNING, NON_DOCUMENT_WARNING, LONG_SHEET_WARNING})
+_WARNINGS_IN_SUMMARY: Final = frozenset({ENCODED_TEXT_WARNING, NON_DOCUMENT_WARNING, *LONG_SHEET_WARNINGS})
 """The summary gives these reasons once for all such files."""
 _WHY_LOCAL: Final = {
     "encoded_text": f"{WHY_NOT_UPLOADED}.",
@@ -42,7 +42,7 @@ _WHY_LOCAL: Final = {
         f"{WHAT_IS_NO_DOCUMENT} is not uploaded. "
         "To send such a file to LlamaParse, name it as the only input, with --mode real."
     ),
-    "long_sheet": f"{WHY_NOT_BOUGHT}. To send such a file anyway, use --mode real.",
+    "long_sheet": f"{WHY_NOT_BOUGHT}. To send such a file anyway, name it as the only input, with --mode real.",
 }
 _STAND_INS: Final[Mapping[int, str]] = {
     Origin.LOCAL_PARSER: "the local parser",

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import closing
 from dataclasses import asdict, dataclass, replace
 from datetime import timedelta
-from functools import cached_property, partial
+from functools import cached_property
 from typing import Final
 from uuid import UUID
 
@@ -36,7 +36,7 @@ from parsegate.cli.parse.server.records import JobPrice
 from parsegate.runtime.data_folder import read_line
 from parsegate.runtime.local_work import describe_leaving_work
 from parsegate.runtime.supervisor import RunningServer
-from parsegate_local.file_types.non_documents import detect_non_document
+from parsegate_local.examined_file import ExaminedFile
 from parsegate_local.pool import ParserPool
 
 SEARCH_MARGIN: Final = timedelta(minutes=15)
@@ -162,10 +162,7 @@ class OwnServer(Host):
         prices = self.settings.prices_at(server_now())
         try:
             with Store(store_url(self.settings), spool=self.settings.data_dir).open(row.document.raw_path) as file:
-                is_withheld = row.documents_only and detect_non_document(file, row.document.filename)
-                counted = parsers.count(file, row.document.filename)
-                has_long_sheet = partial(parsers.has_long_sheet, file, row.document.filename)
-                counted = count_for_job(row, counted, is_withheld=is_withheld, has_long_sheet=has_long_sheet)
+                counted = count_for_job(row, ExaminedFile(parsers, file, row.document.filename))
             row.pages = plan_pages(counted, pricing_terms(row.tier, row.options, prices)).wanted
             row.pages_guessed = counted.guessed
             row.page_count = asdict(counted) if counted.guessed else None

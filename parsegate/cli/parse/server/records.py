@@ -67,6 +67,11 @@ class Job(parsegate_client.Job):
         return self.mode == Mode.LOCAL or self.is_local_only
 
     @property
+    def sends_any_file(self) -> bool:
+        """See `Run.sends_any_file`."""
+        return self.mode == Mode.REAL and not self.documents_only
+
+    @property
     def price(self) -> JobPrice | None:
         """The server's estimate, if it has one yet."""
         if self.estimate_credits is None:
