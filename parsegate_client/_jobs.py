@@ -151,6 +151,11 @@ def _still_waiting(job: Job) -> WaitTimeout:
 
 
 def _describe_deferral(job: Job) -> str:
+    if job.needs_higher_limit:
+        return (
+            f"Job {job.job_id} costs more than a budget's whole limit, so waiting will not help. "
+            "Raise the limit, or cancel the job."
+        )
     start = f"at about {job.expected_start_at:%Y-%m-%d %H:%M %Z}" if job.expected_start_at else "by itself"
     if job.waits_for == "budget":
         return (

@@ -118,7 +118,10 @@ class WaitTimeout(ParsegateError):
 
 
 class JobDeferred(WaitTimeout):
-    """The job is deferred, and `job.waits_for` says why. It starts by itself, probably at `job.expected_start_at`."""
+    """The job is deferred, and `job.waits_for` says why.
+
+    Unless `job.needs_higher_limit` is True, it starts by itself, probably at `job.expected_start_at`.
+    """
 
 
 class InvalidSignature(ParsegateError):

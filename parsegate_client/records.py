@@ -35,6 +35,7 @@ class Job(Record):
     """A job at the time it was fetched. `reason` and `message` say why it waits or has no result.
 
     `waits_for` is what a deferred job lacks: `budget`, `credits` or `duplicate`.
+    `needs_higher_limit` is True if it exceeds a budget's whole limit, so that no reset helps.
     `is_fallback` is True if the local parser stood in for pages that were meant for the provider.
     `is_encoded_text` is True if the file is parsed locally because the provider does not read it, as with mail.
     `is_non_document` is True if `documents_only` keeps it local.
@@ -83,6 +84,7 @@ class Job(Record):
     batch_id: str | None = field(default=None, repr=False)
     queue_position: int | None = field(default=None, repr=False)
     expected_start_at: datetime | None = field(default=None, repr=False)
+    needs_higher_limit: bool = field(default=False, repr=False)
     created_at: datetime | None = field(default=None, repr=False)
     updated_at: datetime | None = field(default=None, repr=False)
     finished_at: datetime | None = field(default=None, repr=False)
@@ -232,6 +234,7 @@ class Budget(Record):
     reserved_credits: float = field(repr=False)
     free_credits: float | None = field(default=None, repr=False)
     waiting_jobs: int = field(default=0, repr=False)
+    jobs_over_limit: int = field(default=0, repr=False)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -13,7 +13,7 @@ from domain.money.amounts import Millicredits, allowance_credits, format_credits
 from domain.money.budgets import BudgetKey
 from models.admin.runtime_settings import Exhausted
 from models.jobs.queue import Blocked
-from models.money.budgets import budget_keys
+from models.money.budgets import Balance, budget_keys
 from models.money.ledger import Refusal
 from models.tables import Job
 
@@ -37,6 +37,15 @@ class Shortage:
             free, limit = (format_credits(allowance_credits(amount)) for amount in (refusal.free, refusal.limit))
             left = f"{free} of {limit} credits left, and this job needs {needed}"
         return cls(f"{refusal.key.title} has {left}.", refusal.window.ends_at, str(refusal.key))
+
+    @classmethod
+    def from_too_small(cls, balance: Balance, needed: Millicredits) -> Shortage:
+        """A budget whose whole limit the job exceeds. The job is still checked at each reset."""
+        key = balance.key
+        message = f"This job needs {format_credits_with_unit(needed)}, more than the whole of {key.description}"
+        if not key.is_private:
+            message += f", which is {format_credits_with_unit(allowance_credits(balance.largest_job or 0))}"
+        return cls(f"{message}.", balance.window.ends_at, str(key))
 
     @classmethod
     def from_account(cls, account: Exhausted) -> Shortage:

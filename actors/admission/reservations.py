@@ -18,7 +18,7 @@ from domain.job.events import Reservation
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.plan import KnownPages, Plan, plan
 from domain.job.states import AttemptState
-from domain.job.waiting import ACCOUNT
+from domain.job.waiting import ACCOUNT, NEEDS_HIGHER_LIMIT
 from domain.money.amounts import Millicredits
 from domain.money.page_limits import PagePlan, plan_range, replan_pages
 from domain.settings import Mode
@@ -26,7 +26,7 @@ from models.jobs import duplicates, queue, records
 from models.jobs.snapshot import Snapshot
 from models.lifecycle import Outcome
 from models.money import ledger
-from models.money.budgets import Balance, budget_keys, find_balances
+from models.money.budgets import Balance, budget_keys, find_balances, find_too_small_budget
 from models.tables import Attempt, Job
 
 MAX_SPANS: Final = 250
@@ -227,20 +227,25 @@ def defer(
 ) -> Outcome:
     """Make a job wait for money. `attempt_id` is the unsent attempt of a job that was admitted already."""
     job = snapshot.job
-    until = shortage.until
-    relief = "credits are available" if shortage.waits_for == ACCOUNT else "the budget is raised"
-    local_time = format_local(until, context.settings.budget_timezone)
-    message = f"{shortage.message} The job is deferred until {local_time}, or until {relief}."
-    if job.parsed_pages and needed_pages(job):
-        message = f"Still to parse: {needed_pages(job).describe_with_noun()}. {message}"
     # The job gives up its headroom: it can start again as soon as its lowest page limit fits.
     estimate = min_reservation(context, job)
+    if shortage.waits_for == ACCOUNT:
+        message = _until_message(context, shortage, "credits are available")
+    elif (too_small := _too_small_budget(context, job, estimate)) is None:
+        message = _until_message(context, shortage, "the budget is raised")
+    elif _is_continuing(snapshot):
+        return plan_again(context, snapshot, attempt_id)  # See `must_end_truncated`.
+    else:
+        shortage = Shortage.from_too_small(too_small, estimate)
+        message = f"{shortage.message} {NEEDS_HIGHER_LIMIT}"
+    if job.parsed_pages and needed_pages(job):
+        message = f"Still to parse: {needed_pages(job).describe_with_noun()}. {message}"
     return apply(
         context,
         snapshot,
         events.Deferred(
             message=message,
-            until=until,
+            until=shortage.until,
             waits_for=shortage.waits_for,
             estimate=estimate,
             attempt_id=attempt_id,
@@ -249,11 +254,36 @@ def defer(
     )
 
 
+def _until_message(context: Context, shortage: Shortage, relief: str) -> str:
+    local_time = format_local(shortage.until, context.settings.budget_timezone)
+    return f"{shortage.message} The job is deferred until {local_time}, or until {relief}."
+
+
+def _too_small_budget(context: Context, job: Job, amount: Millicredits) -> Balance | None:
+    return find_too_small_budget(job, amount, context.clock(), context.settings.budget_timezone)
+
+
+def _is_continuing(snapshot: Snapshot) -> bool:
+    """True if a job has bought the pages that it was estimated at, and its document may have more."""
+    job = snapshot.job
+    return job.pages_guessed and not job.split and any(attempt.parsed_pages for attempt in snapshot.attempts)
+
+
+def must_end_truncated(context: Context, snapshot: Snapshot) -> bool:
+    """True if a document may be longer than estimated, and a limit will never have room for one more page.
+
+    Its paid pages can be read only once the job has ended, so it must not wait for a reset that cannot help.
+    """
+    job = snapshot.job
+    if not _is_continuing(snapshot) or not plan_job(context, job).is_ready_to_parse:
+        return False
+    return _too_small_budget(context, job, min_reservation(context, job)) is not None
+
+
 def start_next_range(context: Context, snapshot: Snapshot) -> Outcome:
     """Reserve a job's next range or queue it for that, in the transaction that stored its last one.
 
-    A split job queues behind the others. Any other job goes on at once; if it only has to find out whether the document
-    goes on and the budget has no room for that, it stays `ingesting`, for the caller to complete.
+    A split job queues behind the others. Any other job goes on at once, if the budget has room.
     """
     job = snapshot.job
     why = f"still to parse: {needed_pages(job).describe_with_noun()}"
@@ -269,6 +299,4 @@ def start_next_range(context: Context, snapshot: Snapshot) -> Outcome:
     if outcome.refusal is None:
         continue_with(context, "upload_file", outcome.snapshot)
         return outcome
-    if job.pages_guessed:
-        return Outcome(snapshot)
     return defer(context, snapshot, Shortage.from_refusal(job, outcome.refusal))

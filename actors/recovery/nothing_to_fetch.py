@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from actors.admission.reservations import plan_again
 from actors.context import Context
-from actors.results.parts import end_without_more_pages
 from domain.job.polling import was_stored
 from domain.job.states import FINAL, JobState
 from domain.wire.messages import EventMessage
@@ -20,7 +19,7 @@ def resume_if_interrupted(context: Context, snapshot: Snapshot) -> None:
     if snapshot.attempt is not None:
         plan_again(context, snapshot, snapshot.attempt.attempt_id)
     elif snapshot.job.state == JobState.INGESTING:
-        end_without_more_pages(context, snapshot)
+        plan_again(context, snapshot)  # Only an earlier release leaves a job like this.
 
 
 def is_about_earlier_range(snapshot: Snapshot, attempt: Attempt, event: EventMessage) -> bool:

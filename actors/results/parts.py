@@ -78,18 +78,7 @@ def store_part(context: Context, snapshot: Snapshot, part: Part, end: AttemptEnd
             delete_superseded(context.store, job)
         message = "job completed" if part.is_final else "page range stored"
         log.info(message, job_id=str(job.job_id), provenance=part.provenance.value, pages=len(part.parsed.pages))
-    if is_awaited and _is_between_ranges(outcome.snapshot):
-        return end_without_more_pages(context, outcome.snapshot)
     return outcome
-
-
-def _is_between_ranges(snapshot: Snapshot) -> bool:
-    return snapshot.job.state == JobState.INGESTING and snapshot.attempt is None
-
-
-def end_without_more_pages(context: Context, snapshot: Snapshot) -> Outcome:
-    """Complete an estimated document that has no budget to find out whether it goes on."""
-    return finish_with_stored_pages(context, snapshot, why="no budget for more pages")
 
 
 def finish_with_stored_pages(context: Context, snapshot: Snapshot, *, why: str) -> Outcome:

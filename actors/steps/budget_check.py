@@ -6,11 +6,12 @@ from dataclasses import asdict, replace
 from typing import Final
 
 from actors.admission.admit import admit_at_once, admit_waiting
-from actors.admission.reservations import min_reservation, plan_job
+from actors.admission.reservations import min_reservation, must_end_truncated, plan_job
 from actors.admission.waiting import queue_priced, review
 from actors.context import LEASE, Context
 from actors.crashes import attribute_errors_to
 from actors.results.free_pages import take_free_pages
+from actors.results.parts import finish_with_stored_pages
 from actors.transitions import apply
 from domain.errors import FileArchived, NotFound, Permanent, RequestRejected, Waiting
 from domain.job import events
@@ -55,7 +56,10 @@ def check_budget(context: Context, snapshot: Snapshot) -> None:
         review(context, job)
         return
     try:
-        _prepare_and_admit(context, snapshot)
+        if must_end_truncated(context, snapshot):
+            finish_with_stored_pages(context, snapshot, why="no budget for more pages")
+        else:
+            _prepare_and_admit(context, snapshot)
     except Waiting as error:
         records.postpone(job, context.after(retry_delay_s(error)), message=str(error), counts=False)
     except Permanent as error:

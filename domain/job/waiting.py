@@ -10,6 +10,7 @@ from domain.job.states import JobState
 
 ACCOUNT: Final = "account"
 """In the column `waits_for`, which otherwise names a budget: the job waits for credits in the provider account."""
+NEEDS_HIGHER_LIMIT: Final = "No reset will help: the job starts only if the limit is raised."
 
 
 class WaitCause(StrEnum):

@@ -30,7 +30,7 @@ from domain.settings import SIMULATOR_KEY, Settings
 from gateway.dashboard.words.labels import MAX_COUNT
 from gateway.v1.money.budget import MAX_LISTED_USERS, inherited_by_default, visible_balances
 from models.admin.tokens import Bearer, TokenScope
-from models.jobs.budget_waits import count_waiting_for
+from models.jobs.budget_waits import count_over_limit, count_waiting_for
 from models.jobs.user_names import UserName, latest_user_names
 from models.money import drifts
 from models.money.budgets import Balance, find_balances, find_ended_tokens
@@ -81,6 +81,7 @@ class BudgetView:
         member: ``user`` or ``tenant`` for a default limit, which each of them gets; otherwise None.
         extra_total: a sentence about the increase's total, if it lasts into another day or month.
         waiting: how many of the viewer's jobs wait for it, up to one more than `MAX_COUNT`.
+        over_limit: how many of those exceed its whole limit.
         is_unused: its token is revoked or expired, and no job waits for it.
     """
 
@@ -97,6 +98,7 @@ class BudgetView:
     extra: tuple[Amount, str] | None
     extra_total: str | None
     waiting: int
+    over_limit: int
     is_unused: bool
     spent_percent: float | None
     reserved_percent: float | None
@@ -329,18 +331,18 @@ def budget_views(balances: Sequence[Balance], viewer: Viewer, formatter: Formatt
     """Load what the cards of these budgets show."""
     keys = [balance.key for balance in balances]
     forecasts = forecast_budgets(balances, formatter.now, formatter.zone)
-    waiting = {key: count_waiting_for(key, viewer.reach, MAX_COUNT + 1) for key in keys}
     ended = find_ended_tokens(keys, formatter.now)
     return [
-        budget_view(balance, forecasts[key], formatter, waiting=waiting[key], has_ended=key in ended)
-        for key, balance in zip(keys, balances, strict=True)
+        _budget_view(balance, forecasts[balance.key], viewer, formatter, has_ended=balance.key in ended)
+        for balance in balances
     ]
 
 
-def budget_view(
-    balance: Balance, forecast: Forecast, formatter: Formatter, *, waiting: int, has_ended: bool
+def _budget_view(
+    balance: Balance, forecast: Forecast, viewer: Viewer, formatter: Formatter, *, has_ended: bool
 ) -> BudgetView:
     """Format a budget. `has_ended` means that its token is revoked or expired."""
+    waiting = count_waiting_for(balance.key, viewer.reach, MAX_COUNT + 1)
     thresholds = formatter.settings.thresholds
     is_unused = has_ended and not waiting
     used, limit = balance.spent + balance.reserved, balance.limit
@@ -363,6 +365,7 @@ def budget_view(
         extra=_format_extra(balance, dollars, formatter),
         extra_total=_describe_extra_total(balance, dollars, formatter),
         waiting=waiting,
+        over_limit=count_over_limit(balance, viewer.reach, MAX_COUNT + 1) if waiting else 0,
         is_unused=is_unused,
         spent_percent=spent_percent,
         reserved_percent=None
@@ -374,8 +377,15 @@ def budget_view(
         alert=None if is_unused else _format_alert(is_full, crossed, balance, formatter),
         forecast=_format_forecast(forecast, balance, dollars, formatter),
         ends=formatter.time(balance.window.ends_at),
-        resets="midnight" if balance.key.period is Period.DAY else "the end of the month",
+        resets=_describe_reset(balance),
     )
+
+
+def _describe_reset(balance: Balance) -> str:
+    """Say when a budget has room again."""
+    if balance.largest_job == 0:
+        return "the limit is raised"
+    return "midnight" if balance.key.period is Period.DAY else "the end of the month"
 
 
 def _level(is_full: bool, crossed: Sequence[int], thresholds: Sequence[int]) -> str:

@@ -133,10 +133,12 @@ def configure_budget(settings: Settings, now: datetime, started_at: datetime | N
     record_plan(settings, now)
     usd, price, zone = settings.daily_budget_usd, settings.prices_at(now).usd_per_credit, settings.budget_timezone
     if not settings.budget_is_set:
-        configure_daily_budget(ZERO, None, now=now, zone=zone)
+        has_changed = configure_daily_budget(ZERO, None, now=now, zone=zone)
     elif usd is None:
-        configure_daily_budget(None, "unlimited", now=now, zone=zone, started_at=started_at)
+        has_changed = configure_daily_budget(None, "unlimited", now=now, zone=zone, started_at=started_at)
     else:
-        configure_daily_budget(from_usd(usd, price), f"{usd:f}", now=now, zone=zone, usd=usd, started_at=started_at)
-    if apply_current_rate(settings, now):
+        amount = from_usd(usd, price)
+        has_changed = configure_daily_budget(amount, f"{usd:f}", now=now, zone=zone, usd=usd, started_at=started_at)
+    has_grown = apply_current_rate(settings, now)
+    if has_changed or has_grown:
         wake_deferred(now)

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from datetime import datetime
 from typing import Any
+from zoneinfo import ZoneInfo
 
 from peewee import SQL, fn
 
-from domain.job.waiting import ACCOUNT
+from domain.job.waiting import ACCOUNT, WaitCause, wait_cause_of
 from domain.money.budgets import BudgetKey, BudgetScope, parse_budget_key
 from domain.reach import Reach
 from models.db.database import reading, without_plan_cache
 from models.jobs.unresolved import few_within
+from models.money.budgets import Balance, find_too_small_budget
 from models.tables import Budget, Job
 
 
@@ -30,6 +33,22 @@ def count_waiting_for(key: BudgetKey, reach: Reach, limit: int | None = None) ->
     """Count the jobs within reach that wait for a budget. A page that polls gives a `limit`."""
     with reading(), without_plan_cache():
         return int(few_within(Job.select(SQL("1")).where(is_waiting_for(key)), reach).limit(limit).count())
+
+
+def needs_higher_limit(job: Job, now: datetime, zone: ZoneInfo) -> bool:
+    """True if a job waits for budget, and no reset will make room for it."""
+    if wait_cause_of(job) is not WaitCause.BUDGET:
+        return False
+    return find_too_small_budget(job, job.estimate or 0, now, zone) is not None
+
+
+def count_over_limit(balance: Balance, reach: Reach, limit: int | None = None) -> int:
+    """Count the jobs within reach that wait for a budget, and that only a higher limit can start."""
+    if balance.largest_job is None:
+        return 0
+    query = Job.select(SQL("1")).where(is_waiting_for(balance.key), Job.estimate > balance.largest_job)
+    with reading(), without_plan_cache():
+        return int(few_within(query, reach).limit(limit).count())
 
 
 def count_by_budget(keys: Iterable[BudgetKey], reach: Reach) -> Counter[BudgetKey]:

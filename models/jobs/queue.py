@@ -22,7 +22,7 @@ from domain.money.amounts import Millicredits
 from domain.money.budgets import BudgetKey, BudgetScope, Period
 from models.db.compiled_queries import Prepared, PreparedUpdate, padded
 from models.db.database import advisory_lock, database, is_postgres, reading, transaction, writing
-from models.tables import ALL_TENANTS, Attempt, Document, History, Job, TenantQueuePosition
+from models.tables import ALL_TENANTS, Attempt, Budget, Document, History, Job, TenantQueuePosition
 
 _LOCK: Final = 0x61646D69
 """The key of PostgreSQL's advisory lock for admission (an arbitrary constant)."""
@@ -247,10 +247,13 @@ def group_by_budget(key: BudgetKey, free: Millicredits) -> None:
     """Set `waits_for` on all waiting jobs that need more than a budget has left, so that a pass skips them together.
 
     This only speeds up admission: `waits_for` groups jobs and does not block them. Call it outside a transaction.
+    A job stays with a budget whose whole limit it exceeds, because that is the one to raise.
     """
     query: Any = Job.select(Job.job_id).join(Document) if key.scope is BudgetScope.USER else Job.select(Job.job_id)
     elsewhere = Job.waits_for.is_null() | (Job.waits_for != str(key))
     query = query.where(Job.queue_rank.is_null(False), elsewhere, ~_is_outside(key), Job.estimate > free)
+    too_small = Budget.select(Budget.budget).where(Budget.budget == Job.waits_for, Budget.amount < Job.estimate)
+    query = query.where(~fn.EXISTS(too_small))
     query = query.order_by(Job.priority.desc(), Job.queue_rank, Job.created_at, Job.job_id).limit(BATCH_SIZE)
     if is_postgres():
         query = query.for_update(of=Job, skip_locked=True)
@@ -427,9 +430,16 @@ def queue_position(job: Job) -> int:
         return Job.select().where(Job.queue_rank.is_null(False), ahead).count()
 
 
-def wake_deferred(now: datetime) -> int:
-    """Make every deferred job due after a limit was raised. Works in batches to keep row locks short."""
-    waits, woken, last = (Job.queue_rank.is_null(False), Job.state == JobState.DEFERRED), 0, UUID(int=0)
+def wake_deferred(now: datetime, *, above: int | None = None) -> int:
+    """Make the deferred jobs due after a limit has changed: all, or those that need more than `above` millicredits.
+
+    Works in batches to keep row locks short.
+    """
+    waits = [Job.queue_rank.is_null(False), Job.state == JobState.DEFERRED]
+    if above is not None:
+        waits.append(Job.estimate > above)
+    woken = 0
+    last = UUID(int=0)
     while True:
         with transaction():
             chunk: Any = Job.select(Job.job_id).where(*waits, Job.job_id > last).order_by(Job.job_id).limit(BATCH_SIZE)

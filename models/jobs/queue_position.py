@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from domain.job.states import JobState
 from domain.ratelimit.policy import EndpointGroup, Limits
 from models.db.database import reading
+from models.jobs.budget_waits import needs_higher_limit
 from models.jobs.queue import queue_position
 from models.ratelimit.learned_limits import load_account
 from models.ratelimit.overrides import read_rows
@@ -22,10 +23,12 @@ class QueueEstimate:
     Args:
         jobs_ahead: None if the job is not queued.
         starts_at: None if unknown, or if the job has started.
+        needs_higher_limit: the job exceeds a budget's whole limit, so it has no start time.
     """
 
     jobs_ahead: int | None = None
     starts_at: datetime | None = None
+    needs_higher_limit: bool = False
 
 
 def estimate_start(job: Job, limits: Limits, now: datetime) -> QueueEstimate:
@@ -42,6 +45,8 @@ def estimate_start(job: Job, limits: Limits, now: datetime) -> QueueEstimate:
             return QueueEstimate()
         jobs_ahead = queue_position(job)
         account = load_account(limits, read_rows())
+    if needs_higher_limit(job, now, limits.zone):
+        return QueueEstimate(needs_higher_limit=True)
     windows = [rate for rate, _ in account.windows(EndpointGroup.CREATE, now)]
     seconds = max((rate.seconds / rate.count for rate in windows), default=0.0)
     starts_at = now + timedelta(seconds=jobs_ahead * seconds)

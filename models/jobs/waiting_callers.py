@@ -13,6 +13,7 @@ from domain.job.events import Failed
 from domain.job.states import JobState
 from domain.job.waiting import WaitCause, wait_cause_of
 from models.db.database import reading
+from models.jobs.budget_waits import needs_higher_limit
 from models.jobs.snapshot import locked
 from models.lifecycle import Environment, apply
 from models.money.budgets import budget_keys
@@ -47,17 +48,24 @@ def give_up_if_deferred(job_id: UUID, *, initiator: str, environment: Environmen
     """
     with locked(job_id) as snapshot:
         if waits_for_budget(snapshot.job) and not _fits_without_headroom(snapshot.job, environment.now, zone):
-            message = _describe_giving_up(snapshot.job)
+            message = _describe_giving_up(snapshot.job, environment.now, zone)
             apply(job_id, Failed(error=RequestRejected(message, reason=NO_BUDGET), initiator=initiator), environment)
 
 
-def _describe_giving_up(job: Job) -> str:
+def _describe_giving_up(job: Job, now: datetime, zone: ZoneInfo) -> str:
     if wait_cause_of(job) is WaitCause.CREDITS:
-        return f"{NO_CREDITS}. The document will not be parsed later on its own. Send it again once there are credits."
-    return (
-        f"There is not enough budget left for this document ({job.waits_for}). It will not be parsed "
-        "later on its own. Send it again once there is budget."
-    )
+        cause = NO_CREDITS
+        relief = "there are credits"
+    elif needs_higher_limit(job, now, zone):
+        cause = f"This document costs more than the whole limit of a budget ({job.waits_for})"
+        relief = "the limit is raised"
+    else:
+        cause = f"There is not enough budget left for this document ({job.waits_for})"
+        relief = "there is budget"
+    message = f"{cause}. It will not be parsed later on its own. Send it again once {relief}."
+    if job.paid_pages:
+        message += " The pages that are paid for are kept, and are not billed again."
+    return message
 
 
 def _fits_without_headroom(job: Job, now: datetime, zone: ZoneInfo) -> bool:

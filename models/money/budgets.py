@@ -83,6 +83,15 @@ class Balance:
     def used(self) -> Millicredits:
         return Millicredits(self.reserved + self.spent)
 
+    @property
+    def largest_job(self) -> Millicredits | None:
+        """The most that a job can reserve now or after a reset. A larger one starts only if the limit is raised."""
+        if self.amount is None or self.remaining is None:
+            return None
+        keeps_extra = self.extra_until is not None and self.window.ends_at < self.extra_until
+        next_limit = self.amount + (self.extra if keeps_extra else 0)
+        return Millicredits(max(self.remaining, next_limit))
+
     def count_extra_windows(self, now: datetime, zone: ZoneInfo) -> int:
         """Return how many days or months, from the current one on, each get the whole increase."""
         if not self.extra or self.extra_until is None:
@@ -98,8 +107,10 @@ def configure_daily_budget(
     zone: ZoneInfo,
     usd: Decimal | None = None,
     started_at: datetime | None = None,
-) -> None:
-    """Apply the global daily limit from the settings. A runtime change is kept until the setting itself changes.
+) -> bool:
+    """Apply the global daily limit from the settings, and return True if that changed it.
+
+    A runtime change is kept until the setting itself changes.
 
     Args:
         configured: the raw setting. If it is None, `amount` applies only when no limit exists yet.
@@ -109,18 +120,19 @@ def configure_daily_budget(
     with transaction():
         row = Budget.get_or_none(Budget.budget == str(GLOBAL_DAY))
         if row is not None and configured in {None, row.configured}:
-            return
+            return False
         later = None
         if row is not None and not is_placeholder(row):
             later = find_last_change(ChangeKind.BUDGET_LIMIT, str(GLOBAL_DAY), after=started_at or now, until=now)
         if later is not None and later.initiator == CHANGED_BY_SETTING:
-            return
+            return False
         if later is None:
             if row is not None and row.changed_by != CHANGED_BY_SETTING:
                 message = "changed setting replaces the daily budget set at runtime"
                 log.warning(message, set_by=row.changed_by, at=str(row.changed_at), setting=configured)
             set_budget(GLOBAL_DAY, amount, initiator=CHANGED_BY_SETTING, now=now, zone=zone, usd=usd)
         Budget.update(configured=configured).where(Budget.budget == str(GLOBAL_DAY)).execute()
+    return later is None
 
 
 def set_budget(
@@ -434,3 +446,11 @@ def is_placeholder(row: Budget) -> bool:
 def budget_keys(job: Job) -> tuple[BudgetKey, ...]:
     """The budgets that may apply to a job."""
     return tuple(applicable_budgets(job.tenant, job.document.given_user_id, job.token))
+
+
+def find_too_small_budget(job: Job, amount: int, now: datetime, zone: ZoneInfo) -> Balance | None:
+    """Return one of a job's budgets in which `amount` does not fit, and will not after a reset either."""
+    for balance in find_balances(budget_keys(job), now, zone):
+        if balance.largest_job is not None and amount > balance.largest_job:
+            return balance
+    return None

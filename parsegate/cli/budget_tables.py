@@ -70,6 +70,8 @@ def budget_notes(response: Mapping[str, Any]) -> Iterator[str]:
 def _notes_of(budget: Mapping[str, Any], budgets: Sequence[Mapping[str, Any]], zone: ZoneInfo) -> Iterator[str]:
     if budget["waiting_jobs"]:
         yield f"It holds up {pluralize(budget['waiting_jobs'], 'job')}."
+    if budget["jobs_over_limit"]:
+        yield f"No reset will start {pluralize(budget['jobs_over_limit'], 'job')}, only a higher limit."
     members = budget["users"] or budget["tenants"]
     if members and members["active"]:
         yield _describe_members(budget, members, budgets)

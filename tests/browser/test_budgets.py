@@ -5,12 +5,13 @@ from datetime import timedelta
 import pytest
 from playwright.sync_api import expect
 
-from domain.money.amounts import ZERO
+from domain.money.amounts import ZERO, Millicredits
 from domain.money.budgets import parse_budget_key
 from gateway.dashboard import money
 from gateway.dashboard.words import labels
 from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.money.budgets import set_budget
+from models.tables import Job
 from tests.browser.day import BERLIN, NOON
 from tests.support.money import create_job, defer
 
@@ -103,3 +104,24 @@ def test_a_new_token_does_not_replace_a_budget_of_its_name(visit):
     page.get_by_role("button", name="Create token").click()
 
     expect(page.get_by_role("alert")).to_contain_text("already has a limit of 0 credits")
+
+
+@SCREENS
+@pytest.mark.parametrize("gateway", [PAID], indirect=True)
+def test_a_job_that_exceeds_a_lowered_limit_is_promised_no_reset(visit, capture):
+    job = create_job(NOON, tenant="acme")
+    defer(job, NOON + timedelta(hours=9), waits_for="tenant:acme/day")
+    Job.update(estimate=5000).where(Job.job_id == job.job_id).execute()
+    set_budget(parse_budget_key("tenant:acme"), Millicredits(4000), initiator="test", now=NOON, zone=BERLIN)
+
+    page = open_page(visit, f"jobs/{job.job_id}")
+    expect(page.locator(".summary")).to_contain_text("Only if the limit is raised")
+    capture(page, f"over-limit-job-{page.viewport_size['width']}")
+    page.goto(f"{visit.gateway.url}/dashboard")
+    expect(page.locator("main")).to_contain_text("No reset will start 1 job")
+    page.goto(f"{visit.gateway.url}/dashboard/budgets")
+    card = page.locator(".budget", has_text="tenant acme")
+    expect(card).to_contain_text("No reset will start 1 job")
+    card.get_by_role("link", name="Edit").click()
+    expect(page.locator("main")).to_contain_text("is rejected")
+    capture(page, f"over-limit-budget-{page.viewport_size['width']}")

@@ -8,13 +8,13 @@ from zoneinfo import ZoneInfo
 
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
-from domain.money.budgets import BudgetKey, applicable_budgets
+from domain.money.budgets import BudgetKey, applicable_budgets, window_at
 from domain.money.settlement import DriftKind
 from gateway.dependencies import host_now
 from models.db.database import transaction
 from models.jobs import records
 from models.money import drifts, ledger
-from models.money.budgets import set_budget
+from models.money.budgets import grant_extra, set_budget
 from models.tables import Attempt, Document, Job
 from tests.support import arrange
 from tests.support.database import make_submission
@@ -67,6 +67,13 @@ def limit(key: BudgetKey, credits_amount: int | None) -> None:
     """Set a budget; None is unlimited."""
     amount = None if credits_amount is None else Millicredits(credits_amount * 1000)
     set_budget(key, amount, initiator="test", now=host_now(), zone=ZONE)
+
+
+def limit_only_today(key: BudgetKey, credits_amount: int, now: datetime) -> None:
+    """Give today these credits and later days none, so that a document which needs more ends truncated."""
+    set_budget(key, Millicredits(0), initiator="test", now=now, zone=ZONE)
+    midnight = window_at(key.period, now, ZONE).ends_at
+    grant_extra(key, Millicredits(credits_amount * 1000), midnight, initiator="test", now=now, zone=ZONE)
 
 
 def reserve_credits(

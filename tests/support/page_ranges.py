@@ -7,12 +7,12 @@ from actors.scheduler.loop import sweep
 from domain.job.states import FINAL, JobState
 from domain.job.submission import NO_USER
 from domain.money.amounts import Millicredits
-from domain.money.budgets import applicable_budgets
+from domain.money.budgets import GLOBAL_DAY, applicable_budgets
 from models.jobs.queue import wake_deferred
 from models.jobs.records import get_job
 from models.money.budgets import set_budget
 from tests.support.gateway_harness import uuid_of
-from tests.support.money import pdf
+from tests.support.money import limit_only_today, pdf
 
 
 def daily_budget(site, credits):
@@ -21,6 +21,10 @@ def daily_budget(site, credits):
     key, zone = applicable_budgets("default", NO_USER, None)[0], site.world.services.settings.budget_timezone
     set_budget(key, amount, initiator="test", now=site.world.now(), zone=zone)
     wake_deferred(site.world.now())
+
+
+def budget_only_today(site, credits):
+    limit_only_today(GLOBAL_DAY, credits, site.world.now())
 
 
 def submit(site, content, name="book.pdf", tier="fast", options=None, **fields):

@@ -23,6 +23,7 @@ from domain.money.budgets import (
     parse_budget_key,
     user_budget,
 )
+from domain.settings import OnExhausted
 from domain.wire.strict_json import check_text
 from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse_name, parse_user
 from gateway.dashboard.form_errors import FieldChecks, only_field
@@ -110,6 +111,7 @@ class EditBudgetPage(_BudgetForm):
             balance = get_balance(_key_of(req), formatter.now, self._settings.budget_timezone)
             # A month's forecast needs the daily limit.
             daily = find_balances([replace(balance.key, period=Period.DAY)], formatter.now, formatter.zone)
+            is_local_when_exhausted = self._settings.on_budget_exhausted is OnExhausted.LOCAL
             return {
                 "budget": budget_views([balance, *daily], viewer, formatter)[0],
                 "waiting": count_waiting_for(balance.key, viewer.reach),
@@ -119,6 +121,7 @@ class EditBudgetPage(_BudgetForm):
                 "default": find_default(balance.key, formatter.now, formatter.zone),
                 "may_remove": not balance.is_inherited and balance.key != GLOBAL_DAY,
                 "zone": formatter.zone.key,
+                "over_limit": "parsed locally" if is_local_when_exhausted else "rejected",
             }
 
         return load

@@ -68,7 +68,7 @@ def attention_items(
         *_store_items(viewer, store_problem),
         *_provider_items(mode, formatter),
         *_budget_items(today, mode.mode),
-        *_job_items(viewer, formatter),
+        *_job_items(viewer, formatter, today),
         *_fallback_items(viewer, formatter),
         *_billing_items(today),
         *_receiver_items(viewer),
@@ -148,7 +148,7 @@ def _budget_items(today: MoneyOverview, mode: Mode) -> Iterator[Item]:
             yield Item(name, title, "The default limit applies.", f"View {users.member}s", link)
 
 
-def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
+def _job_items(viewer: Viewer, formatter: Formatter, today: MoneyOverview) -> Iterator[Item]:
     if deferred := count_deferred(viewer.reach, MAX_COUNT + 1):
         lacks_budget = is_any_waiting_for_budget(viewer.reach)
         if count_waiting_for_credits(viewer.reach, 1):
@@ -157,7 +157,9 @@ def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
             detail = "A job starts once the LlamaParse account has credits, if its budget has room."
         elif lacks_budget:
             title = f"{counted_jobs(deferred)} waiting for budget"
-            detail = "A job starts when its budget resets or is raised."
+            detail = "A job starts when its budget is raised, or at a reset if it fits the whole limit."
+            if over_limit := sum(budget.over_limit for budget in today.budgets):
+                detail = f"No reset will start {counted_jobs(over_limit)}, only a higher limit."
         else:
             title = f"{counted_jobs(deferred)} waiting"
             detail = "A job starts in its turn, or when a duplicate has its pages."

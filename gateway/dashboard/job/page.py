@@ -140,6 +140,7 @@ class JobPage(Page):
             "parsed_at": None if parsed_at is None else formatter.time(parsed_at),
             "before": position.jobs_ahead,
             "starts": None if position.starts_at is None else formatter.time(position.starts_at),
+            "needs_higher_limit": position.needs_higher_limit,
             "may_delete": may_change and is_own,
             "may_cancel": may_change and is_own and state not in FINAL,
             "may_retry": may_retry,

@@ -297,6 +297,10 @@ class JobDetailResponse(JobResponse):
 
     queue_position: int | None = Field(description="The job's position among those waiting to start.")
     expected_start_at: Time | None = Field(description="When a waiting job is expected to start.")
+    needs_higher_limit: bool = Field(
+        description="True if the job waits for a budget whose whole limit it exceeds. No reset helps, so it has no "
+        "`expected_start_at`."
+    )
     history: list[HistoryEntryResponse] = Field(description="The state changes of the job and its attempts.")
 
 

@@ -259,6 +259,7 @@ class DocumentJob(Resource):
             **dict(job_response(job, self._settings, bearer.reach)),
             queue_position=position.jobs_ahead,
             expected_start_at=position.starts_at,
+            needs_higher_limit=position.needs_higher_limit,
             history=HistoryEntryResponse.from_entries(history(job_id), bearer.reach),
         )
 

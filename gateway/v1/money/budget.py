@@ -27,7 +27,7 @@ from gateway.v1.money.user_budgets import user_budgets
 from models.admin.runtime_settings import clear_exhausted
 from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction
-from models.jobs.budget_waits import count_by_budget
+from models.jobs.budget_waits import count_by_budget, count_over_limit
 from models.jobs.queue import Blocked, next_waiting, wake_deferred
 from models.money.budgets import (
     Balance,
@@ -173,6 +173,7 @@ class BudgetResource(Resource):
                 in_dollars(entry, rates, now),
                 inherited=users.get(entry.key),
                 waiting_jobs=waiting[entry.key],
+                jobs_over_limit=count_over_limit(entry, bearer.reach) if waiting[entry.key] else 0,
                 now=now,
                 zone=zone,
             )
@@ -194,6 +195,8 @@ class BudgetResource(Resource):
             before = self._find_balance(change.key, now)
             self._apply(change, initiator, now)
             after = self._find_balance(change.key, now)
+        if after is not None and after.largest_job is not None:
+            wake_deferred(now, above=after.largest_job)  # They were promised the next reset.
         return change.key, _was_raised(change.key, before, after) or self._may_override_default(change.key, now)
 
     def _find_balance(self, key: BudgetKey, now: datetime) -> Balance | None:

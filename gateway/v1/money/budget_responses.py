@@ -101,6 +101,7 @@ class BudgetResponse(BudgetSummary):
     users: UsersResponse | None = Field(description="For `each-user` and an admin token, its users. Otherwise null.")
     tenants: UsersResponse | None = Field(description="For `each-tenant`, its tenants. Otherwise null.")
     waiting_jobs: int = Field(description="How many of the jobs that the token can see wait for this budget.")
+    jobs_over_limit: int = Field(description="How many of them exceed its whole limit, so that no reset helps.")
 
     @classmethod
     def from_balance(
@@ -111,6 +112,7 @@ class BudgetResponse(BudgetSummary):
         *,
         inherited: Sequence[Balance] | None,
         waiting_jobs: int,
+        jobs_over_limit: int,
         now: datetime,
         zone: ZoneInfo,
     ) -> Self:
@@ -140,6 +142,7 @@ class BudgetResponse(BudgetSummary):
             users=members if balance.key.scope is BudgetScope.EACH_USER else None,
             tenants=members if balance.key.scope is BudgetScope.EACH_TENANT else None,
             waiting_jobs=waiting_jobs,
+            jobs_over_limit=jobs_over_limit,
         )
 
 
@@ -195,6 +198,6 @@ def _exhaustion_note(balance: Balance, dollars: Dollars, zone: ZoneInfo) -> str 
         status = f"{used} is spent or reserved, and the limit is {limit}."
     if not balance.amount:
         # With a limit of zero, the next window admits nothing either.
-        return f"{status} No new paid work starts until the limit is raised."
+        return f"{status} Until the limit is raised, no paid work starts, and no new job can wait for it."
     ends = format_local(balance.window.ends_at, zone)
     return f"{status} No new paid work starts before {ends} unless the limit is raised."

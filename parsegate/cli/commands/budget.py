@@ -60,6 +60,10 @@ def set_budget(words: Sequence[str], name: str, extra: str | None, until: str | 
     AMOUNT is dollars (12.50), credits (8,000 credits) or unlimited. The change applies to every process at once, and
     waiting jobs start as soon as they fit. A limit or an increase in dollars follows the price of a credit.
 
+    A waiting job that costs more than a lowered limit starts only if you raise it again. A new job that costs more
+    than the whole limit is rejected, so 0 rejects all new paid work. With PARSEGATE_ON_BUDGET_EXHAUSTED=local, such a
+    job is parsed locally instead.
+
     each-user is the limit of every user who has none of their own, counted for each tenant and user. It does not apply
     to jobs without a user. each-tenant is that of every tenant except default. An own limit wins, even if it is
     unlimited. The AMOUNT default removes it.

@@ -40,6 +40,7 @@ from parsegate_local.writing.plain_text import text_as_markdown
 FORMATS: Final = ("json",)
 FALLBACK: Final = "The server fell back to the local parser, so there is no provider result to compare with."
 NO_BUDGET: Final = "The budget does not cover this page. Raise the budget, or run the command again later."
+OVER_THE_LIMIT: Final = "This page costs more than a budget's whole limit. Raise the limit, and run the command again."
 BUY_CREDITS: Final = f"{NO_CREDITS}. To compare this page, {ADD_CREDITS}, and run the command again."
 
 
@@ -190,6 +191,8 @@ class _Outcomes(Report):
     def deferred(self, name: str, job: Job) -> None:
         if job.waits_for == WaitCause.CREDITS:
             self.failed(name, BUY_CREDITS)
+        elif job.needs_higher_limit:
+            self.failed(name, OVER_THE_LIMIT)
         elif job.waits_for == WaitCause.BUDGET:
             self.failed(name, NO_BUDGET)
         else:

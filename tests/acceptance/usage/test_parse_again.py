@@ -28,6 +28,12 @@ class User:
         budget = {"budget": f"user:{self.user_id}/day", "limit_credits": credits}
         self.site.http.put("/v1/budget", json=budget).raise_for_status()
 
+    def set_budget_only_today(self, credits):
+        """Later days have none, so that a document which needs more ends truncated."""
+        self.set_budget(0)
+        increase = {"budget": f"user:{self.user_id}/day", "extra_credits": credits, "until": "today"}
+        self.site.http.put("/v1/budget", json=increase).raise_for_status()
+
     def parse(self, *flags, status=0):
         return self.site.parse("in", "-o", "out", "--tier", "fast", "--user-id", self.user_id, *flags, status=status)
 
@@ -56,6 +62,7 @@ def long_text():
 def test_a_truncated_result_warns_and_a_later_run_delivers_the_rest(site, is_paid_meanwhile):
     long_text()
     user = User(site, 5)
+    user.set_budget_only_today(5)
     assert "truncated" in user.parse()
     as_released()
     if is_paid_meanwhile:
@@ -77,10 +84,35 @@ def test_a_truncated_result_warns_and_a_later_run_delivers_the_rest(site, is_pai
 def test_a_truncated_result_that_the_server_has_deleted_is_not_paid_for_again(site):
     long_text()
     user = User(site, 5)
+    user.set_budget_only_today(5)
     user.parse()
     site.http.delete(f"/v1/documents/{user.jobs()[0]['job_id']}").raise_for_status()
     user.set_budget(100)
     assert ("truncated" in user.parse(), user.jobs()) == (True, [])
+
+
+def test_a_document_that_is_longer_than_estimated_waits_and_a_later_run_delivers_it_whole(site):
+    long_text()
+    user = User(site, 5)
+    output = user.parse(status=1)
+    assert ("1 deferred" in output, "so far for deferred documents" in output) == (True, True)
+    assert not Path("out/a.md").exists()
+    user.set_budget(100)
+    user.parse()
+    assert "The end" in Path("out/a.md").read_text()
+    assert (user.credits(), len(user.jobs())) == (8, 1)
+
+
+def test_a_file_that_exceeds_a_lowered_limit_is_promised_no_start(site):
+    pdf("in/a.pdf", 4)
+    user = User(site, 5)
+    user.parse()
+    pdf("in/b.pdf", 3)
+    assert "Expected to start" in user.parse(status=1)
+    user.set_budget(2)
+    output = user.parse(status=1)
+    assert ("Expected to start" in output, "after their start" in output) == (False, False)
+    assert "Waiting will not help 1 deferred document" in output
 
 
 def test_adding_split_pays_only_for_the_document_that_needs_it(site):

@@ -179,6 +179,19 @@ class Site:
             self._has_limit = False
             self.http.put("/v1/budget", json={"limit_credits": "unlimited"}).raise_for_status()
 
+    @contextmanager
+    def budget_only_today(self, credits):
+        """Like `budget`, but later days have none, so that a document which needs more ends truncated."""
+        with self.budget(credits):
+            [today] = self.http.get("/v1/budget").json()["budgets"]
+            increase = {"extra_credits": today["limit_credits"], "until": "today"}
+            for change in (increase, {"limit_credits": 0}):
+                self.http.put("/v1/budget", json=change).raise_for_status()
+            try:
+                yield
+            finally:
+                self.http.put("/v1/budget", json={"extra_credits": 0}).raise_for_status()
+
     def billed(self):
         """The credits that the provider has billed."""
         self.world.settle_simulator()

@@ -69,7 +69,7 @@ def test_a_quote_has_neither_a_price_nor_a_saving_for_it(site):
 def test_a_retry_is_not_advised_for_a_truncated_result_of_its_source(site, tmp_path):
     Path("in/a.doc").write_bytes(wiki_export(tmp_path.name))
     parse = ("parse", "in/a.doc", "-o", "out")
-    with priced_as_ordinary_text(), site.budget(6):
+    with priced_as_ordinary_text(), site.budget_only_today(6):
         first = site.run(*parse).output
     second = run_for_free(site, *parse)
 
@@ -142,7 +142,7 @@ def test_a_request_for_forms_does_not_fail_it(site):
 
 
 def test_an_earlier_document_id_does_not_buy_the_rest_of_its_source(site):
-    with priced_as_ordinary_text(), site.budget(6):
+    with priced_as_ordinary_text(), site.budget_only_today(6):
         assert "truncated" in site.run("parse", "in", "-o", "old", "--document-id", "mail").output
     outcome = site.run("parse", "in", "-o", "new", "--document-id", "mail")
     assert (outcome.status, outcome.cost) == (1, 0)

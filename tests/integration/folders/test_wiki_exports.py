@@ -29,7 +29,7 @@ def run_for_free(site, *arguments):
 
 
 def leave_truncated_result(site):
-    with priced_as_ordinary_text(), site.budget(TWO_PAGES_CREDITS):
+    with priced_as_ordinary_text(), site.budget_only_today(TWO_PAGES_CREDITS):
         assert "truncated" in site.run(*PARSE).output
     return Path("out/a.md").read_text()
 

@@ -12,7 +12,7 @@ from models.jobs.redo import create_redo
 from models.tables import Attempt, Job
 from tests.support.gateway_harness import uuid_of
 from tests.support.ocr import inline, ocr_site, pages_of
-from tests.support.page_ranges import billed, daily_budget, result, retry, run, select, submit
+from tests.support.page_ranges import billed, budget_only_today, daily_budget, result, retry, run, select, submit
 from tests.support.samples.encoded_text import (
     BASE64,
     MEMO,
@@ -184,7 +184,7 @@ def test_a_job_that_is_priced_already_goes_on(site):
 
 
 def test_a_retry_with_paid_pages_goes_on(site):
-    daily_budget(site, 2)
+    budget_only_today(site, 2)
     with priced_as_ordinary_text():
         first = run(site, submit(site, mailbox(), "a.mbox"))
     assert first["truncated"]

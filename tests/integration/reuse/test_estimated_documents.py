@@ -8,7 +8,7 @@ from models.tables import Job
 from parsegate_local.pool import ParserPool
 from tests.support.job_rows import as_old_job
 from tests.support.money import pdf
-from tests.support.page_ranges import daily_budget, page_numbers, run, select, submit
+from tests.support.page_ranges import budget_only_today, daily_budget, page_numbers, run, select, submit
 from tests.support.provider.changed_pages import omitting
 
 
@@ -26,7 +26,7 @@ def _underestimate(monkeypatch):
 
 def test_a_truncated_result_that_is_submitted_again_pays_for_the_rest(site):
     content = pdf(8)
-    daily_budget(site, 5)
+    budget_only_today(site, 5)
     assert run(site, submit(site, content))["truncated"]
     daily_budget(site, None)
     job = run(site, submit(site, content))

@@ -20,7 +20,7 @@ from domain.job.encoded_text import ENCODED_TEXT_WARNING, WHY_NOT_UPLOADED
 from domain.job.long_sheets import LONG_SHEET_WARNINGS, WHY_NOT_BOUGHT
 from domain.job.non_documents import NON_DOCUMENT_WARNING, WHAT_IS_NO_DOCUMENT
 from domain.job.states import JobState
-from domain.job.waiting import WaitCause
+from domain.job.waiting import NEEDS_HIGHER_LIMIT, WaitCause
 from domain.money.amounts import format_usd, to_usd
 from parsegate.cli.budget_time import format_budget_time
 from parsegate.cli.formatting import sentence
@@ -71,6 +71,8 @@ def count(number: int, noun: str) -> str:
 
 def describe_wait(job: Job) -> str:
     """Say when a deferred job starts, and why it waits."""
+    if job.needs_higher_limit:
+        return job.message or NEEDS_HIGHER_LIMIT
     starts_at = job.expected_start_at or job.due_at
     start = f"Expected to start at {format_budget_time(starts_at)}." if starts_at else "Its start is not known yet."
     return f"{start} {job.message or ''}".rstrip()
@@ -209,7 +211,10 @@ class Report:
         self.note(f"deferred  {name}: {describe_wait(job)}")
         self.problems[name] = Problem("deferred", describe_wait(job))
         self._count("deferred")
-        self._wait_causes.add(job.waits_for)
+        if job.needs_higher_limit:
+            self._counts["over_limit"] += 1
+        else:
+            self._wait_causes.add(job.waits_for)
 
     def waiting(self, name: str, message: str | None) -> None:
         """Show why a job is held up, once for all jobs with the same reason."""
@@ -244,6 +249,13 @@ class Report:
                 self.note(f"The local parser made {count(self._counts[kind], 'result')}, because {reason}")
         for parser, number in self._stand_ins.items():
             self.note(f"{count(number, 'result')} came from {parser}. A run with LlamaParse replaces such results.")
+        self._advise_on_deferred(raise_it)
+
+    def _advise_on_deferred(self, raise_it: str) -> None:
+        """Say how to get the deferred results. `raise_it` names the way to raise the budget."""
+        if self._counts["over_limit"]:
+            documents = count(self._counts["over_limit"], "deferred document")
+            self.note(f"Waiting will not help {documents}. Raise the limit ({raise_it}), and run this again.")
         if WaitCause.CREDITS in self._wait_causes:
             self.note(f"To get the deferred results, {ADD_CREDITS}, and run this again after their start.")
         if WaitCause.BUDGET in self._wait_causes:

@@ -12,7 +12,7 @@ from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from models.jobs import attempts
 from models.tables import Drift, Job
 from tests.support.database import KINDS, state_of
-from tests.support.money import limit, pdf, reserve_credits
+from tests.support.money import limit, limit_only_today, pdf, reserve_credits
 from tests.support.samples.local_parsing import saved
 from tests.support.samples.office import WORD_BREAK, docx, word_text
 from tests.support.world import world_of
@@ -104,7 +104,7 @@ def test_pages_beyond_the_estimate_can_be_requested(world):
 
 
 def test_a_truncated_result_is_never_passed_off_as_complete(world):
-    limit(GLOBAL_DAY, 13)
+    limit_only_today(GLOBAL_DAY, 13, world.now())
     first, duplicate = long_text(world), long_text(world)
     first = world.run_until(first)
     assert (first.parsed_pages, first.truncated, first.cost) == (13, True, 13_000)

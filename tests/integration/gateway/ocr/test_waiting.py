@@ -6,12 +6,16 @@ from contextlib import ExitStack
 
 import pytest
 
+from domain.job.documents import PageCount
+from domain.money.budgets import GLOBAL_DAY
 from gateway import job_watcher
 from gateway.ocr import calls, waiting
 from models.admin.tokens import revoke_token
 from models.tables import Job
+from parsegate_local.pool import ParserPool
 from tests.support.gateway_harness import RawConnection
-from tests.support.ocr import error_of, inline, ocr_site, pages_of
+from tests.support.money import limit
+from tests.support.ocr import PAGE_CREDITS, error_of, inline, ocr_site, pages_of
 from tests.support.waiting import until
 
 
@@ -54,6 +58,20 @@ def test_a_cancelled_job_is_an_error_and_a_repeat_starts_again(site):
     site.world.cancel(Job.get())
     assert error_of(call.result()) == (409, "cancelled")
     pages_of(site.ocr(inline(site.pdf(1))))
+
+
+def test_a_document_that_outgrows_the_budget_is_a_402_and_a_repeat_buys_only_the_rest(site, monkeypatch):
+    monkeypatch.setattr(ParserPool, "count", lambda *_: PageCount(1, True, "office", headroom=2))
+    document = inline(site.pdf(8))
+    limit(GLOBAL_DAY, 5 * PAGE_CREDITS)
+
+    refused = site.ocr(document)
+
+    assert error_of(refused) == (402, "budget_exhausted")
+    kept = site.http.get(f"/v1/documents/{refused.headers['Parsegate-Job-Id']}/result?format=json").json()
+    assert (len(kept["pages"]), kept["truncated"]) == (5, True)
+    limit(GLOBAL_DAY, None)
+    assert (len(pages_of(site.ocr(document))), site.paid_pages()) == (8, 8)
 
 
 def test_a_document_that_is_deleted_meanwhile_is_410(site):

@@ -593,6 +593,7 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "batch_id": None,
         "queue_position": None,
         "expected_start_at": None,
+        "needs_higher_limit": False,
         "waits_for": None,
     }
     assert parse_utc(timestamps["due_at"]) - parse_utc(timestamps["created_at"]) == FIRST_CHECK_DELAY
