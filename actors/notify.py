@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from datetime import datetime
+from http import HTTPStatus
 from typing import Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
@@ -29,6 +30,7 @@ from models.jobs.reader_jobs import is_reader_job
 from models.jobs.records import find_job
 from models.outbox import deliveries, endpoints
 from models.outbox.job_webhooks import TARGET, urls_of, webhook_of
+from models.outbox.receivers import OPERATOR_TENANT
 from models.service_tables import Endpoint
 from models.storage.reader_results import ReaderSource, open_reader_result
 from models.tables import Delivery
@@ -40,6 +42,8 @@ MAX_WAIT_S: Final = 6 * 3600.0
 MAX_EXCHANGE_WAIT_S: Final = 60.0
 LABELS: Final = ("job_id", "correlation_id", "tenant")
 """Event fields copied into the AMQP headers, for operators who inspect a queue."""
+CONTENT_TYPE_REFUSALS: Final = (HTTPStatus.BAD_REQUEST, HTTPStatus.UNSUPPORTED_MEDIA_TYPE)
+"""What a chat that takes only `application/json` may answer to the content type of CloudEvents."""
 
 
 def notify(context: Context, delivery_id: UUID) -> None:
@@ -136,6 +140,16 @@ def _post(context: Context, delivery: Delivery) -> None:
     else:
         url = delivery.target
         headers = _standard_webhook_headers(context, delivery, body)
+    status = _send(context, url, body, headers)
+    is_alert = delivery.tenant == OPERATOR_TENANT
+    if is_alert and status in CONTENT_TYPE_REFUSALS:
+        status = _send(context, url, body, headers | {"Content-Type": "application/json"})
+    if not 200 <= status < 300:
+        raise SourceUnavailable(f"The endpoint returned HTTP {status}.")
+
+
+def _send(context: Context, url: str, body: bytes, headers: dict[str, str]) -> int:
+    """Post a body, and return the response's status."""
     try:
         with context.http.stream(
             "POST",
@@ -144,13 +158,14 @@ def _post(context: Context, delivery: Delivery) -> None:
             headers=headers,
             extensions={"deadline_s": CALLBACK_DEADLINE_S},
         ) as response:
-            status = response.status_code
+            return response.status_code
+    except httpx.RemoteProtocolError:
+        # The error quotes the response, which may repeat the URL with its secret.
+        raise SourceUnavailable("The endpoint closed the connection or sent an invalid response.") from None
     except httpx.TransportError as error:
         raise SourceUnavailable(f"The endpoint did not respond: {str(error) or type(error).__name__}") from error
     except httpx.InvalidURL as error:
         raise RequestRejected(f"Invalid callback URL: {error}") from None
-    if not 200 <= status < 300:
-        raise SourceUnavailable(f"The endpoint returned HTTP {status}.")
 
 
 def _with_v1_result(context: Context, delivery: Delivery) -> bytes:

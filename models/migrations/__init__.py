@@ -24,6 +24,7 @@ from models.db.database import database, is_postgres, reading, transaction
 from models.db.moved import MOVED_NUMBER, read_moved_mark
 from models.db.schemas import check_search_path
 from models.db.web_roles import revoke_web_roles
+from models.migrations.alert_urls import hide_stored_alert_urls
 from models.migrations.old_rows import convert_old_rows
 from models.migrations.stored_names import fold_stored_names
 
@@ -57,6 +58,7 @@ _NAME: Final = re.compile(r"(\d{4})_(\w+)\.sql")
 _PYTHON_STEPS: Final[Mapping[str, Callable[[], None]]] = {
     "folded_names": fold_stored_names,
     "old_rows": convert_old_rows,
+    "alert_urls": hide_stored_alert_urls,
 }
 """What runs after the SQL of the migration with this name, in its transaction."""
 

@@ -7,12 +7,12 @@ from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID, uuid5
 
-from domain.config.servers import redact_query
 from domain.errors import NotFound
 from domain.reach import Reach
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.database import reading, transaction
 from models.outbox.backlog import release_backlog
+from models.outbox.receivers import shown_url
 from models.service_tables import Endpoint
 
 DISABLE_AFTER: Final = timedelta(days=3)
@@ -94,7 +94,7 @@ def enable(target_id: UUID, reach: Reach, *, initiator: str, now: datetime) -> E
             raise NotFound(f"No failing or disabled endpoint has the id {target_id}.")
         Endpoint.delete().where(Endpoint.endpoint_id == target_id).execute()
         release_backlog(found.tenant, found.url, now)
-        record_change(ChangeKind.ENDPOINT_ENABLED, redact_query(found.url), initiator=initiator, now=now)
+        record_change(ChangeKind.ENDPOINT_ENABLED, shown_url(found.tenant, found.url), initiator=initiator, now=now)
         return found
 
 

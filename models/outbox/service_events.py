@@ -11,7 +11,6 @@ from typing import Any, Final
 import structlog
 
 from domain.clock import format_utc
-from domain.config.servers import redact_query
 from domain.money.amounts import Millicredits, to_credits
 from domain.money.settlement import DriftKind
 from domain.ratelimit.policy import EndpointGroup
@@ -19,15 +18,13 @@ from domain.wire.events import EventType, cloud_event, encode_event
 from models.db.database import after_commit
 from models.money import drifts
 from models.outbox import deliveries
+from models.outbox.receivers import OPERATOR_TENANT, shown_url
 from models.ratelimit.breakers import BreakerChange
 from models.service_tables import Endpoint
 from models.tables import Attempt
 from models.trial.open_data import is_trial
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
-
-OPERATOR_TENANT: Final = ""
-"""The tenant of the operator's callbacks. No token or job can have it, so no tenant sees them or has their secret."""
 
 GROUP_LABELS: Final = {
     EndpointGroup.UPLOAD: "uploads",
@@ -104,7 +101,7 @@ class ServiceEvents:
         fields = {
             "endpoint_id": str(endpoint.endpoint_id),
             "tenant": endpoint.tenant,
-            "url": redact_query(endpoint.url),
+            "url": shown_url(endpoint.tenant, endpoint.url),
             "failing_since": format_utc(endpoint.failing_since),
             "failures": endpoint.failures,
             "last_error": endpoint.last_error,

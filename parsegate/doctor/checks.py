@@ -36,7 +36,7 @@ from models.money import drifts
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.outbox.deliveries import DeliveryFilter, list_deliveries
 from models.outbox.endpoints import count_disabled, find_failing
-from models.outbox.service_events import OPERATOR_TENANT
+from models.outbox.receivers import OPERATOR_TENANT
 from models.recovery.checkpoint import read_restored
 from models.trial.marker import DataSet
 from models.trial.open_data import is_trial

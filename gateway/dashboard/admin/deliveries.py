@@ -10,7 +10,6 @@ from uuid import UUID
 
 import falcon.asgi
 
-from domain.config.servers import redact_query
 from domain.errors import RequestConflict
 from gateway.dashboard.frame import Page, redirect
 from gateway.dashboard.money import Formatter, Viewer
@@ -37,6 +36,7 @@ from models.outbox.deliveries import (
 )
 from models.outbox.endpoints import enable, list_endpoints
 from models.outbox.job_webhooks import urls_of
+from models.outbox.receivers import shown_url
 from models.tables import Delivery
 
 DELIVERIES_PATH: Final = "/dashboard/deliveries"
@@ -70,7 +70,7 @@ class DeliveryView:
     def from_delivery(cls, row: Delivery, url: str, filename: str | None, formatter: Formatter) -> DeliveryView:
         return cls(
             row=row,
-            url=redact_query(url),
+            url=shown_url(row.tenant, url),
             filename=filename,
             outcome="failing" if is_failing(row) else _OUTCOMES[state_of(row)],
             created=formatter.time(row.created_at),
@@ -147,7 +147,9 @@ class DeliveriesPage(Page):
                     DeliveryView.from_delivery(row, urls[row.target], filenames.get(row.job_id), formatter)
                     for row in rows[:PAGE_SIZE]
                 ],
-                "endpoints": [(row, redact_query(row.url), formatter.time(row.failing_since)) for row in endpoints],
+                "endpoints": [
+                    (row, shown_url(row.tenant, row.url), formatter.time(row.failing_since)) for row in endpoints
+                ],
                 "backlog": count_backlog(viewer.reach),
                 "tabs": TABS,
                 "state": state,

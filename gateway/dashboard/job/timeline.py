@@ -9,7 +9,6 @@ from itertools import groupby
 from typing import Final
 from uuid import UUID
 
-from domain.config.servers import redact_query
 from domain.job.transitions import CANCELLED_BY
 from domain.money.budgets import parse_budget_key
 from domain.ratelimit.policy import CallOutcome, EndpointGroup
@@ -24,6 +23,7 @@ from models.jobs.records import history
 from models.money.ledger import entries
 from models.outbox.deliveries import EVENTS, events_of_job, is_failing
 from models.outbox.job_webhooks import urls_of
+from models.outbox.receivers import shown_url
 from models.ratelimit.call_log import LATE_WEBHOOK, list_calls
 from models.service_tables import Permit
 from models.tables import Attempt, Delivery, LedgerEntry
@@ -74,7 +74,8 @@ def load_timeline(job_id: UUID, formatter: Formatter, *, is_admin: bool) -> list
     events = events_of_job(job_id)
     urls = urls_of([event.target for event in events])
     for event in events:
-        timeline += _delivery_entries(event, "RabbitMQ" if event.target == EVENTS else redact_query(urls[event.target]))
+        receiver = "RabbitMQ" if event.target == EVENTS else shown_url(event.tenant, urls[event.target])
+        timeline += _delivery_entries(event, receiver)
     if is_admin:
         for row in rejections_for_job(job_id):
             description = f"Webhook rejected: {describe_reason(row.reason)} ({row.reason})"

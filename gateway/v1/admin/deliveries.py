@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated, Final, Self
+from typing import Final, Self
 from uuid import UUID
 
 import falcon.asgi
-from pydantic import AfterValidator
 
-from domain.config.servers import redact_query
 from domain.errors import RequestConflict
 from gateway.http.auth import bearer_of
 from gateway.http.parameters import ChoiceParameter, IntParameter, UuidParameter
@@ -38,13 +36,13 @@ from models.outbox.deliveries import (
 )
 from models.outbox.endpoints import enable, list_endpoints
 from models.outbox.job_webhooks import urls_of
+from models.outbox.receivers import shown_url
+from models.service_tables import Endpoint
 from models.tables import Delivery
 
 LIMIT: Final = IntParameter("limit", "Maximum number of deliveries to return.", default=100, maximum=1000)
 STATE: Final = ChoiceParameter("state", "Return only deliveries in this state.", choices=StateFilter)
 JOB: Final = UuidParameter("job_id", "Return only deliveries for this job.")
-
-RedactedUrl = Annotated[str, AfterValidator(redact_query)]
 
 
 class DeliveryResponse(ResponseModel):
@@ -59,7 +57,7 @@ class DeliveryResponse(ResponseModel):
     batch_id: Id | None
     tenant: str | None
     filename: str | None
-    url: RedactedUrl
+    url: str
     state: DeliveryState
     failing: bool
     tries: int
@@ -78,7 +76,7 @@ class DeliveryResponse(ResponseModel):
             batch_id=delivery.batch_id,
             tenant=delivery.tenant or None,
             filename=filename,
-            url=url,
+            url=shown_url(delivery.tenant, url),
             state=state_of(delivery),
             failing=is_failing(delivery),
             tries=delivery.tries,
@@ -108,11 +106,23 @@ class EndpointResponse(ResponseModel):
 
     endpoint_id: Id
     tenant: str
-    url: RedactedUrl
+    url: str
     failing_since: Time
     failures: int
     last_error: str
     disabled_at: Time | None
+
+    @classmethod
+    def from_endpoint(cls, endpoint: Endpoint) -> Self:
+        return cls(
+            endpoint_id=endpoint.endpoint_id,
+            tenant=endpoint.tenant,
+            url=shown_url(endpoint.tenant, endpoint.url),
+            failing_since=endpoint.failing_since,
+            failures=endpoint.failures,
+            last_error=endpoint.last_error,
+            disabled_at=endpoint.disabled_at,
+        )
 
 
 class EndpointsResponse(ResponseModel):
@@ -229,7 +239,7 @@ class Endpoints(Resource):
         """
         limit = LIMIT.parse(req)
         endpoints = await run_in(self._pool, list_endpoints, bearer_of(req).reach, limit)
-        resp.media = EndpointsResponse(items=[EndpointResponse.model_validate(endpoint) for endpoint in endpoints])
+        resp.media = EndpointsResponse(items=[EndpointResponse.from_endpoint(endpoint) for endpoint in endpoints])
 
 
 class EndpointEnable(Resource):
@@ -248,7 +258,7 @@ class EndpointEnable(Resource):
         resp.media = await run_in(self._pool, self._enable, endpoint_id, bearer_of(req))
 
     def _enable(self, endpoint_id: UUID, bearer: Bearer) -> EndpointResponse:
-        return EndpointResponse.model_validate(
+        return EndpointResponse.from_endpoint(
             enable(endpoint_id, bearer.reach, initiator=bearer.name, now=self._clock())
         )
 

@@ -26,7 +26,7 @@ from models.jobs.listing import find_by_id_prefix
 from models.jobs.records import find_job
 from models.outbox.deliveries import GIVE_UP_AFTER
 from models.outbox.job_webhooks import reseal
-from models.outbox.service_events import OPERATOR_TENANT
+from models.outbox.receivers import OPERATOR_TENANT
 from models.trial.databases import Databases
 from models.trial.marker import DataSet
 from parsegate.cli.commands.parameters import NAME

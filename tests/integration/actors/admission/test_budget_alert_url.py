@@ -1,6 +1,8 @@
 """Budget alerts as signed callbacks to `PARSEGATE_BUDGET_ALERT_URL`, with and without an events exchange."""
 
 import json
+import socketserver
+import threading
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
@@ -8,6 +10,7 @@ from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
+from structlog.testing import capture_logs
 
 from actors.admission.budget_alerts import report_thresholds
 from actors.scheduler.loop import sweep
@@ -16,14 +19,23 @@ from domain.job.states import JobState
 from domain.money.budgets import parse_budget_key
 from domain.settings import read_settings
 from domain.wire.events import EventType
+from models.admin.audit_log import ChangeKind, list_changes, record_change
 from models.admin.tokens import TokenScope
-from models.db.database import database
+from models.db.database import database, transaction
+from models.migrations import _apply, steps
+from models.outbox import deliveries, endpoints
+from models.outbox.receivers import OPERATOR_TENANT
+from models.outbox.service_events import ServiceEvents
+from models.service_tables import Endpoint
+from models.tables import Delivery
 from parsegate.cli import cli
 from parsegate.doctor.checks import check_alert_url, run_checks
 from parsegate_client import InvalidSignature, verify_callback
+from tests.browser.day import NOON, delivery
+from tests.support.dashboard import dashboard_page
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import running_gateway
-from tests.support.money import limit
+from tests.support.money import create_job, limit
 from tests.support.provider.simulator_fixtures import receiver
 from tests.support.small_budget import TEN, submit
 from tests.support.world import SECRET_KEY, world_of
@@ -160,3 +172,105 @@ def test_doctor_warns_of_a_blocked_alert_until_the_url_is_changed(simulator, tmp
         deliver(world)
         assert alert_finding(tmp_path, url).is_warning
         assert not alert_finding(tmp_path, f"{url}/new").is_warning
+
+
+@pytest.mark.parametrize(
+    ("statuses", "types", "is_delivered"),
+    [
+        ([], ["cloudevents+json"], True),
+        ([400], ["cloudevents+json", "json"], True),
+        ([415], ["cloudevents+json", "json"], True),
+        ([400, 400], ["cloudevents+json", "json"], False),
+        ([403], ["cloudevents+json"], False),
+    ],
+)
+def test_a_refused_alert_is_sent_once_more_as_plain_json(simulator, tmp_path, receiver, statuses, types, is_delivered):
+    receiver.statuses = list(statuses)
+    with alerting(simulator, tmp_path, receiver.url) as world:
+        world.run_until(submit(world, 5))
+        deliver(world)
+        alert = Delivery.get(Delivery.tenant == OPERATOR_TENANT)
+        assert (alert.delivered_at is not None, alert.tries, Endpoint.select().count()) == (
+            is_delivered,
+            1,
+            int(not is_delivered),
+        )
+    assert [one.headers["content-type"].removeprefix("application/") for one in receiver.received] == types
+    assert len({event.id for event in verified(receiver, secret("--alerts"))}) == 1
+
+
+def test_a_tenants_callback_is_not_sent_again_as_plain_json(simulator, tmp_path, receiver):
+    receiver.statuses = [415]
+    with alerting(simulator, tmp_path, receiver.url) as world:
+        world.run_until(submit(world, 1, callback_url=receiver.url))
+        deliver(world)
+    assert [one.headers["content-type"] for one in receiver.received] == ["application/cloudevents+json"]
+
+
+class Echo(socketserver.StreamRequestHandler):
+    """Answers with the request, which is no valid response."""
+
+    def handle(self):
+        self.wfile.write(self.request.recv(65536))
+        self.rfile.read()
+
+
+@pytest.fixture
+def echo_url():
+    with socketserver.TCPServer(("127.0.0.1", 0), Echo) as server:
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+        thread.start()
+        yield f"http://127.0.0.1:{server.server_address[1]}"
+        server.shutdown()
+        thread.join()
+
+
+def test_only_the_host_of_an_alert_url_is_shown_also_without_the_setting(simulator, tmp_path, echo_url):
+    with alerting(simulator, tmp_path, f"{echo_url}/services/hush") as world, capture_logs() as logs:
+        world.run_until(submit(world, 5))
+        deliver(world)
+        Endpoint.update(failures=endpoints.DISABLE_FAILURES, failing_since=NOON - timedelta(days=999)).execute()
+        world.services = replace(world.services, emit=Mock())
+        world.ahead += timedelta(minutes=5)
+        deliver(world)
+        with running_gateway(tmp_path / "store") as gateway:
+            admin = gateway.client(TokenScope.ADMIN)
+            shown = [admin.get(path).text for path in ("/v1/deliveries", "/v1/endpoints")]
+            shown.append(dashboard_page(gateway, "deliveries"))
+            shown.append(admin.post(f"/v1/endpoints/{Endpoint.get().endpoint_id}/enable").text)
+            alert = Delivery.get(Delivery.tenant == OPERATOR_TENANT)
+            shown.append(admin.post(f"/v1/deliveries/{alert.delivery_id}/redeliver").text)
+            shown.append(admin.get("/v1/audit").text)
+        shown += [repr(logs), Delivery.get(Delivery.event_type == EventType.ENDPOINT_DISABLED).body]
+    assert [(f"{echo_url}/..." in text, "hush" in text) for text in shown] == [(True, False)] * 8
+
+
+@pytest.mark.both_databases
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_migration_hides_the_alert_urls_that_an_earlier_release_stored(kind, tmp_path, monkeypatch):
+    monkeypatch.setattr("models.outbox.service_events.shown_url", lambda tenant, url: url)
+    alert_url, forgotten_url = "https://chat.example/hush", "https://old.example/hush"
+    tenants_url = "https://app.example/hooks"
+    error = "The endpoint did not respond: illegal status line: POST /hush"
+    with state_of(kind, tmp_path):
+        delivery(create_job(NOON), f"{tenants_url}?key=1")
+        for url in (alert_url, forgotten_url, f"{tenants_url}?...", "deleted"):
+            record_change(ChangeKind.ENDPOINT_ENABLED, url, initiator="admin", now=NOON)
+        [alert_id] = deliveries.add_deliveries(deliveries.EventSubject(OPERATOR_TENANT), "t", {alert_url: "{}"}, NOON)
+        deliveries.mark_failed(alert_id, error, now=NOON, due_at=NOON)
+        with transaction():
+            endpoints.record_failure(OPERATOR_TENANT, alert_url, error, NOON)
+            endpoints.record_failure("acme", tenants_url, "HTTP 503", NOON)
+            for endpoint in Endpoint.select():
+                ServiceEvents("instance", exchange=True).endpoint_disabled(endpoint, NOON)
+
+            [sql] = [sql for _, name, sql in steps() if name == "alert_urls"]
+            _apply(9999, "alert_urls", sql)
+
+        hosts = ["https://chat.example/...", "https://old.example/..."]
+        assert [change.subject for change in reversed(list_changes(9))] == [*hosts, f"{tenants_url}?...", "deleted"]
+        bodies = [row.body for row in Delivery.select().where(Delivery.target == deliveries.EVENTS)]
+        assert {json.loads(body)["data"]["url"] for body in bodies} == {hosts[0], tenants_url}
+        errors = [row.last_error for row in (*Delivery.select(), *Endpoint.select())]
+        assert "hush" not in repr([bodies, errors])
+        assert Delivery.get_by_id(alert_id).target == alert_url

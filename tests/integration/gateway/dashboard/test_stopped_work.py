@@ -18,7 +18,7 @@ from models.admin.runtime_settings import configure_mode, mark_exhausted
 from models.admin.tokens import TokenScope, create_token, find_bearer, revoke_token
 from models.db.database import transaction
 from models.outbox import endpoints
-from models.outbox.service_events import OPERATOR_TENANT
+from models.outbox.receivers import OPERATOR_TENANT
 from models.storage import store_status, write_check
 from models.storage.store import Store
 from models.storage.write_check import find_write_problem
