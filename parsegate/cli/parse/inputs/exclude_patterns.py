@@ -1,4 +1,4 @@
-"""Decides what ``--exclude`` leaves out, and reports a pattern that seems to miss its target."""
+"""Decides what ``--exclude`` leaves out, and reports a pattern that seems to miss its target or to go beyond it."""
 
 from __future__ import annotations
 
@@ -33,6 +33,7 @@ class ExcludePatterns:
         self._parts = {pattern: _parts_of_list(pattern) for pattern in self._patterns}
         self._matched_parts: set[str] = set()
         self._has_unsearched_folder = False
+        self._only_by_case: dict[str, str] = {}
 
     @property
     def unmatched(self) -> list[str]:
@@ -58,6 +59,7 @@ class ExcludePatterns:
     def note_hidden(self, path: str, root: str) -> None:
         """Count the matches of a path that is left out in any case. A pattern for it is no mistake."""
         self.check_found(path, root)
+        self._only_by_case.pop(path, None)
         self._has_unsearched_folder |= os.path.isdir(path)
 
     def reject_lists(self) -> None:
@@ -70,27 +72,37 @@ class ExcludePatterns:
                 raise click.BadParameter(printable(problem), param_hint="--exclude")
 
     def warn(self) -> None:
-        """Name the patterns that matched nothing, on standard error."""
-        if not self.unmatched:
-            return
-        patterns = ", ".join(f"'{pattern}'" for pattern in self.unmatched)
-        caveat = " Excluded and hidden folders were not searched." if self._has_unsearched_folder else ""
-        # Unlike click.echo, this keeps clear of a progress bar.
-        print(printable(f"warning   --exclude {patterns} left nothing out.{caveat}"), file=sys.stderr, flush=True)
+        """Name the patterns that matched nothing, and what matched only in another letter case, on standard error."""
+        if self.unmatched:
+            patterns = ", ".join(f"'{pattern}'" for pattern in self.unmatched)
+            caveat = " Excluded and hidden folders were not searched." if self._has_unsearched_folder else ""
+            _warn(f"--exclude {patterns} left nothing out.{caveat}")
+        for path, pattern in self._only_by_case.items():
+            _warn(f"{path}: It is left out, because --exclude '{pattern}' ignores letter case.")
 
     def _check(self, path: str, candidates: Sequence[_Candidate]) -> bool:
         def matches(pattern: str) -> bool:
             return any(candidate.matches(pattern) for candidate in candidates)
 
-        is_excluded = False
+        def matches_as_typed(pattern: str) -> bool:
+            return any(candidate.matches_with(pattern, ignore_case=False) for candidate in candidates)
+
+        matching = []
         for pattern in self._patterns:
             if matches(pattern):
-                is_excluded = True
+                matching.append(pattern)
                 self._matched.add(pattern)
                 self._has_unsearched_folder |= os.path.isdir(path)
             else:
                 self._matched_parts.update(filter(matches, self._parts[pattern]))
-        return is_excluded
+        if matching and not any(map(matches_as_typed, matching)):
+            self._only_by_case[path] = matching[0]
+        return bool(matching)
+
+
+def _warn(text: str) -> None:
+    # Unlike click.echo, this keeps clear of a progress bar.
+    print(printable(f"warning   {text}"), file=sys.stderr, flush=True)
 
 
 def _parts_of_list(pattern: str) -> list[str]:
@@ -124,9 +136,9 @@ class _Candidate:
 
     def matches(self, pattern: str) -> bool:
         """Whether a pattern matches with or without regard to case. A class such as ``[!a-z]`` needs the first."""
-        return self._matches(pattern, ignore_case=False) or self._matches(pattern, ignore_case=True)
+        return self.matches_with(pattern, ignore_case=False) or self.matches_with(pattern, ignore_case=True)
 
-    def _matches(self, pattern: str, *, ignore_case: bool) -> bool:
+    def matches_with(self, pattern: str, *, ignore_case: bool) -> bool:
         """Whether a pattern matches the path's end, or its absolute form. With a final slash, only a folder's."""
 
         def parts(path: str) -> list[str]:

@@ -1,6 +1,7 @@
 """Square brackets and letter case in ``--exclude``, and the patterns that miss."""
 
 import os
+import re
 from pathlib import Path
 
 import click
@@ -68,16 +69,23 @@ def test_a_left_out_folder_is_not_searched(capsys, monkeypatch):
 
 @folder_or_pattern
 @pytest.mark.parametrize(
-    ("pattern", "left_out"),
+    ("pattern", "left_out", "named"),
     [
-        ("C.pdf", {"Old/c.PDF"}),
-        ("old/", {"Old/b.pdf", "Old/c.PDF"}),
-        ("[hr] PRIVATE", {"[HR] private/a.pdf"}),
-        ("[!a-z]eport.pdf", {"Report.pdf"}),
+        ("C.pdf", {"Old/c.PDF"}, ["in/Old/c.PDF"]),
+        ("old/", {"Old/b.pdf", "Old/c.PDF"}, ["in/Old"]),
+        ("[hr] PRIVATE", {"[HR] private/a.pdf"}, ["in/[HR] private"]),
+        ("[!a-z]eport.pdf", {"Report.pdf"}, []),
+        ("[bc].pdf", {"Old/b.pdf", "Old/c.PDF"}, ["in/Old/c.PDF"]),
+        (".ENV", set(), []),
     ],
 )
-def test_a_pattern_matches_with_or_without_regard_to_case(argument, pattern, left_out, capsys):
+def test_a_pattern_ignores_case_and_names_what_matched_only_so(argument, pattern, left_out, named, capsys):
     assert FILES - find(argument, pattern) == left_out
+    assert re.findall(r"warning +(.+?):", capsys.readouterr().err) == named
+
+
+def test_a_file_that_another_pattern_matches_as_typed_is_not_named(capsys):
+    assert FILES - find("in", "C.pdf", "*.PDF", "*.pdf") == FILES
     assert not capsys.readouterr().err
 
 
@@ -96,4 +104,4 @@ def test_a_name_may_have_a_comma_or_a_bar(name):
 
 def test_a_url_counts_in_any_case(capsys):
     assert find("https://example.org/A.PDF?token=secret", "*.pdf") == set()
-    assert not capsys.readouterr().err
+    assert re.findall(r"warning +(.+?):", capsys.readouterr().err) == ["/A.PDF"]
