@@ -196,7 +196,10 @@ def _classify(task: dict[str, Any], content: BinaryIO, steps: Steps) -> Classifi
         return classify_pdf(content, steps=steps, **task["options"])
     from parsegate_local.classifier.files.verdict import classify_file  # noqa: PLC0415
 
-    return classify_file(content, task["filename"], with_text=task["options"]["with_text"], charset=task["charset"])
+    with_text = task["options"]["with_text"]
+    return classify_file(
+        content, task["filename"], with_text=with_text, charset=task["charset"], encoding=task["encoding"]
+    )
 
 
 def _send_pages(parent: socket.socket, pages: Sequence[ParsedPage]) -> None:

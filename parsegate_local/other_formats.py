@@ -13,15 +13,21 @@ from parsegate_local.file_types.file_kind import FileKind
 from parsegate_local.file_types.text_kind import text_kind
 from parsegate_local.office.reader import PageSelector, read_office
 from parsegate_local.office.sheets.xml_workbook import read_xml_workbook
+from parsegate_local.text.encoding import assume_encoding
 from parsegate_local.text.mail import read_mail
 from parsegate_local.text.reader import read_csv, read_html, read_markdown, read_text
 
 
 def read_other_format(
-    content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector, charset: str | None = None
+    content: BinaryIO,
+    filename: str,
+    kind: FileKind,
+    select_pages: PageSelector,
+    charset: str | None = None,
+    encoding: str | None = None,
 ) -> ParsedDocument:
     """Read the selected pages. Raises the same errors as `parse_locally`."""
-    with collect_caveats() as caveats:
+    with collect_caveats() as caveats, assume_encoding(encoding):
         pages = tuple(_read(content, filename, kind, select_pages, charset))
     return ParsedDocument(pages, warnings=tuple(caveats.values()))
 

@@ -24,6 +24,7 @@ def parse_locally(
     target_pages: str | None = None,
     languages: Sequence[str] = (),
     charset: str | None = None,
+    encoding: str | None = None,
     verify: bool = True,
     require_text: bool = True,
     steps: Steps | None = None,
@@ -39,6 +40,7 @@ def parse_locally(
         target_pages: the pages to read, such as ``1,3,5-8``. Overrides `max_pages`, as at the provider.
         languages: the provider's codes of the languages for OCR.
         charset: the encoding that was stated for a text file.
+        encoding: the charset to use instead of a guess. Unlike `charset`, it yields to what the file declares.
         verify: check the pages of a PDF against pictures of them. Without that, the result has a warning.
         require_text: refuse the document if none of these pages has text. False if the caller has others that do.
         steps: set by the child process.
@@ -65,7 +67,7 @@ def parse_locally(
         # Imported late, because these readers take as long to load as several pages of a PDF take to read.
         from parsegate_local.other_formats import read_other_format  # noqa: PLC0415
 
-        parsed = read_other_format(content, filename, kind, select_pages, charset)
+        parsed = read_other_format(content, filename, kind, select_pages, charset, encoding)
     pages = parsed.pages
     if not pages:
         raise DocumentRefused(

@@ -137,6 +137,7 @@ class ParserPool:
         target_pages: str | None = None,
         languages: Sequence[str] = (),
         charset: str | None = None,
+        encoding: str | None = None,
         verify: bool = True,
         require_text: bool = True,
         on_wait: Callable[[], None] = lambda: None,
@@ -155,6 +156,7 @@ class ParserPool:
         """
         options = {"max_pages": max_pages, "target_pages": target_pages, "languages": languages, "verify": verify}
         options["charset"] = charset
+        options["encoding"] = encoding
         options["require_text"] = require_text
         task = {"do": "parse", "filename": filename, "options": options, "limit_s": self._parse_s}
         with _as_file(content) as descriptor, self._parse_permit():
@@ -175,6 +177,7 @@ class ParserPool:
         is_later_sample: bool = False,
         is_known_intact: bool = False,
         charset: str | None = None,
+        encoding: str | None = None,
         on_wait: Callable[[], None] = lambda: None,
     ) -> ClassifiedPages:
         """Run `classify_pdf` or `classify_file` in a child. A document that they cannot read has no classes.
@@ -184,7 +187,7 @@ class ParserPool:
             pages: the numbers of a PDF's pages to classify, or None for all.
             with_text: also return the easy pages, parsed.
             is_later_sample, is_known_intact: see `classify_pdf`.
-            charset: the one that the upload stated for a text.
+            charset, encoding: see `parse_locally`.
 
         Raises:
             Waiting, StoreUnavailable: as for `parse`.
@@ -199,6 +202,7 @@ class ParserPool:
             "do": "classify",
             "filename": filename,
             "charset": charset,
+            "encoding": encoding,
             "options": options,
             "limit_s": self._parse_s,
         }

@@ -9,10 +9,11 @@ from typing import Final
 from domain.job.coverage import is_word_or_slides
 from domain.job.fallback import has_mock_pages
 from domain.job.rows import JobRow
+from domain.job.submission import extension
 
 FIRST_LOCAL_VERSION: Final = 1
 """That of the results which were stored before versions were."""
-LOCAL_VERSION: Final = 14
+LOCAL_VERSION: Final = 15
 """Raise it in every release that corrects the local parser or the page classifier, so that a retry can renew a result.
 
 Enter it in `LAST_CHANGED`, and in ``docs/upgrade.md``, only for the kinds of file in which the fault was common.
@@ -24,13 +25,15 @@ class FileGroup(Enum):
 
     PDF_OR_IMAGE = auto()
     WORD_OR_SLIDES = auto()
+    OLD_WORD = auto()
     OTHER = auto()
 
 
 LAST_CHANGED: Final[Mapping[FileGroup, int]] = {
     FileGroup.PDF_OR_IMAGE: 14,
     FileGroup.WORD_OR_SLIDES: 14,
-    # Not 14, whose guess of a legacy encoding could replace a table that is right with one that is not.
+    FileGroup.OLD_WORD: 15,
+    # No later, because another guess of a legacy encoding could replace a table that is right with one that is not.
     FileGroup.OTHER: 12,
 }
 """The last version that changed how each kind of file is commonly read or classified.
@@ -65,5 +68,6 @@ def _file_group(job: JobRow) -> FileGroup:
     if is_counted_exactly:
         return FileGroup.PDF_OR_IMAGE
     if is_word_or_slides(job):
-        return FileGroup.WORD_OR_SLIDES
+        is_old_word = extension(job.document.filename) in {"doc", "dot"}
+        return FileGroup.OLD_WORD if is_old_word else FileGroup.WORD_OR_SLIDES
     return FileGroup.OTHER

@@ -16,6 +16,7 @@ class DocumentRow(Protocol):
     """A submitted document."""
 
     document_id: UUID
+    filename: str
     raw_sha256: str | None
     raw_bytes: int | None
     deleted_at: datetime | None

@@ -36,6 +36,7 @@ from parsegate_local.file_types.file_kind import FileKind, file_size
 from parsegate_local.office.binary.formats import repair_xlsb_formats
 from parsegate_local.office.binary.pictures import has_large_picture
 from parsegate_local.office.binary.prepare import prepare_old_format
+from parsegate_local.office.binary.word_reader import read_doc
 from parsegate_local.office.binary.workbook import check_xlsb
 from parsegate_local.office.epub import mark_chapters
 from parsegate_local.office.expansion import check_expansion
@@ -92,7 +93,7 @@ def read_office(
         if format_name == "rtf":
             pages = [read_rtf(data)]
         else:
-            pages = _read_whole(prepare_old_format(data, format_name), format_name)
+            pages = _read_old_format(data, format_name)
             has_picture = has_large_picture(data, format_name)
             pages = [with_picture_warning(page, has_large_picture=has_picture) for page in pages]
         return list(_select(pages, select_pages).values())
@@ -165,6 +166,12 @@ def _read_package(package: Package, format_name: Format, select_pages: PageSelec
                 check_xlsb(package, main)
             pages = _read_whole(package.pack(), format_name)
     return list(_select(pages, select_pages).values())
+
+
+def _read_old_format(data: bytes, format_name: Format) -> list[ParsedPage]:
+    if format_name == "doc":
+        return [read_doc(data)]
+    return _read_whole(prepare_old_format(data, format_name), format_name)
 
 
 def _read_whole(data: bytes, format_name: Format) -> list[ParsedPage]:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import codecs
 import re
 from collections.abc import Iterator
-from itertools import islice
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Final
 
 import chardet
@@ -13,6 +13,7 @@ import webencodings
 from bs4.dammit import EncodingDetector
 
 from domain.errors import DocumentRefused
+from domain.wire.charsets import codec_name
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.file_types.file_kind import detect_bomless_utf16, has_few_controls, marked_encoding
 from parsegate_local.text.japanese import JAPANESE_ESCAPE, JIS_ENCODINGS, decode_jis
@@ -23,28 +24,42 @@ MAX_DAMAGE_IN_UTF8: Final = 0.25
 """The share of invalid characters among the non-ASCII ones. Legacy text that is read as UTF-8 has more."""
 MAX_DAMAGE_IN_LEGACY: Final = 0.02
 """The same share for any other stated charset. A wrong one accepts most bytes too."""
-MIN_CONFIDENCE: Final = 0.4
-"""Among 1,000 tables and texts, no wrong guess had more than 0.33."""
-CONTEXT_BYTES: Final = 30
-"""How much ASCII chardet sees beside other bytes. With less, it misreads a lone £. With whole lines, it is sure of a
-wrong encoding for English text, which reads the same in all of them."""
+MIN_CONFIDENCE: Final = 0.42
+"""Among 3,000 tables and texts, no wrong guess had more than 0.41, apart from those that `_is_sure` describes."""
+SCORED_BYTES: Final = 16 * 1024
+"""chardet's confidence is usually that of so many bytes at the start of a file."""
 
 _CANDIDATES: Final = (
     *("cp1250", "cp1251", "cp1252", "cp1253", "cp1254", "cp1255", "cp1256", "cp1257", "cp1258", "cp874"),
-    *("cp932", "cp949", "cp950", "gb18030", "euc_jp", "koi8_r", "koi8_u", "mac_roman", "mac_cyrillic"),
-    *("iso8859_2", "iso8859_5", "iso8859_6", "iso8859_7", "iso8859_15", "cp855", "cp866"),
+    *("cp932", "cp949", "cp950", "gb18030", "euc_jp", "cp866", "koi8_r", "koi8_u", "mac_cyrillic", "iso8859_7"),
 )
-"""The code pages of Windows, and the common others. With all of its own, chardet misreads more tables."""
-_PASSAGE: Final = re.compile(rb"(?:[\x80-\xff][\t -\x7f]{0,%d}+)++" % CONTEXT_BYTES)
-_CONTEXT_BEFORE: Final = re.compile(rb"[\t -\x7f]*+\Z")
-_MAX_PASSAGES: Final = 2000
+"""The code pages of Windows, and their common rivals, whose texts chardet would be sure of under the wrong name.
+
+With the Western code page of DOS, it misreads four times as many files in Windows-1252. ISO-8859-2 would take short
+tables from Windows-1250.
+"""
+_CONTROLS: Final = bytes([*range(0x09), *range(0x0E, 0x20)])
+"""chardet takes a file for binary if it has a few of these, as a log with colours or padding does."""
+_NOT_SHARED: Final = re.compile(r"[^\x00-\x7f‘’“”–—…•\xa0]")
+"""Any character but ASCII and the punctuation for which the Windows code pages of all alphabets have the same bytes."""
 _DECLARATION_BYTES: Final = 16 * 1024
 _CODING_COMMENT: Final = re.compile(rb"(?:.*\n)?[ \t]*(?:#|//|/\*|--|;|%).*?\b(?:file|en)?coding[:=][ \t]*([-\w.]+)")
 """As in the first two lines of Python and Ruby files, and for Emacs and Vim."""
-_SUPERSETS: Final = {"gbk": "gb18030", "iso2022_jp": "iso2022_jp_ext"}
-_NOT_CHARSETS: Final = re.compile(r".*escape|punycode|idna|charmap|undefined|utf-8-sig")
 _WIDE: Final = ("utf-16", "utf-32")
 _NON_ASCII_CHARACTER: Final = re.compile(r"[^\x00-\x7f]")
+
+
+_assumed: ContextVar[str | None] = ContextVar("assumed_encoding", default=None)
+
+
+@contextmanager
+def assume_encoding(encoding: str | None) -> Iterator[None]:
+    """Within the block, use this charset for any text whose encoding would be guessed, such as a part of an e-mail."""
+    token = _assumed.set(encoding)
+    try:
+        yield
+    finally:
+        _assumed.reset(token)
 
 
 def decode_text(raw: bytes, *stated: str | None) -> str:
@@ -56,17 +71,25 @@ def decode_text(raw: bytes, *stated: str | None) -> str:
     Raises:
         DocumentRefused: the content is not text.
     """
+    text = decode_without_guess(raw, *stated)
+    if text is None and (assumed := _assumed.get()):
+        text = decode_without_guess(raw, assumed)
+    return _decode_by_guess(raw) if text is None else text
+
+
+def decode_without_guess(raw: bytes, *stated: str | None) -> str | None:
+    """Decode text that is Unicode, or fits one of the stated charsets. Return None for any other bytes."""
     if marked := marked_encoding(raw):
         return raw.decode(marked, errors="replace")
-    encodings = [name for label in stated if (name := _codec_name(label))]
+    encodings = [name for label in stated if (name := codec_name(label))]
     if wide := _wide_encoding(raw, encodings):
         return raw.decode(wide, errors="replace")
     if not has_few_controls(raw):
-        raise _not_text_error()
+        return None
     for encoding in _likely_encodings(raw, encodings):
         if (text := _decode_if_fitting(raw, encoding)) is not None:
             return text
-    return _decode_by_guess(raw)
+    return None
 
 
 def declared_encoding(raw: bytes) -> str | None:
@@ -85,27 +108,8 @@ def source_encoding(raw: bytes) -> str | None:
 
 def _if_ascii_based(label: str | None) -> str | None:
     """Return a declared charset, unless the declaration itself would not be readable in it, as in UTF-16."""
-    encoding = _codec_name(label)
+    encoding = codec_name(label)
     return encoding if encoding and _try_decode(b"<a+b>", encoding) == "<a+b>" else None
-
-
-def _codec_name(label: str | None) -> str | None:
-    """Return Python's name for a charset as browsers interpret it: they read Latin-1 as Windows-1252, for example."""
-    if not label:
-        return None
-    try:
-        name = _web_codec_name(label) or codecs.lookup(label).name
-        "".encode(name)  # fails for codecs such as base64
-    except (LookupError, ValueError):
-        return None
-    name = _web_codec_name(name) or name  # for Python's own labels, such as "latin_1"
-    return None if _NOT_CHARSETS.fullmatch(name) else _SUPERSETS.get(name, name)
-
-
-def _web_codec_name(label: str) -> str | None:
-    web = webencodings.lookup(label)
-    # Browsers refuse to decode ISO-2022-KR and a few others, which e-mail still uses.
-    return None if web is None or web.name in {"replacement", "x-user-defined"} else str(web.codec_info.name)
 
 
 def _wide_encoding(raw: bytes, stated: list[str]) -> str | None:
@@ -161,28 +165,36 @@ def _count_non_ascii(text: str) -> int:
 
 
 def _decode_by_guess(raw: bytes) -> str:
-    sample = b"\n".join(islice(_passages(raw), _MAX_PASSAGES))
-    guess = chardet.detect(sample, include_encodings=_CANDIDATES, compat_names=False)
-    encoding = _codec_name(guess["encoding"])
+    if not has_few_controls(raw):
+        raise _not_text_error()
+    printable = raw.translate(None, _CONTROLS)
+    guess = chardet.detect(printable, max_bytes=len(raw), include_encodings=_CANDIDATES, compat_names=False)
+    encoding = codec_name(guess["encoding"])
     if encoding is None:
         raise _not_text_error()
-    if guess["confidence"] < MIN_CONFIDENCE:
+    text = raw.decode(encoding, errors="replace")
+    if not _is_sure(guess, printable, text):
         note_caveat(
             Caveat.GUESSED_ENCODING,
             f"The text's encoding is uncertain, and was assumed to be {_display_name(encoding)}. "
-            "If letters are wrong, save the file as UTF-8.",
+            "If letters or signs are wrong, state the encoding, as in --encoding windows-1252 or under Encoding in "
+            "the dashboard's Upload, or save the file as UTF-8.",
         )
-    if (text := _try_decode(raw, encoding)) is not None:
-        return text
-    _note_damage(encoding)
-    return raw.decode(encoding, errors="replace")
+    if "\ufffd" in text:
+        _note_damage(encoding)
+    return text
 
 
-def _passages(raw: bytes) -> Iterator[bytes]:
-    """Yield the bytes outside ASCII, with a little of their lines. chardet scores only the first 16 KB that it gets."""
-    for passage in _PASSAGE.finditer(raw):
-        before = _CONTEXT_BEFORE.search(raw, max(0, passage.start() - CONTEXT_BYTES), passage.start())
-        yield (before[0] if before else b"") + passage[0]
+def _is_sure(guess: chardet.DetectionDict, raw: bytes, text: str) -> bool:
+    """Whether a guess needs no warning.
+
+    ASCII reads the same in every candidate. So a confidence that comes from English, or from a long start without
+    accents, says nothing about a foreign name further on.
+    """
+    if guess["confidence"] < MIN_CONFIDENCE:
+        return False
+    rests_on_ascii = guess["language"] == "en" or raw[:SCORED_BYTES].isascii()
+    return not rests_on_ascii or _NOT_SHARED.search(text) is None
 
 
 def _try_decode(raw: bytes, encoding: str) -> str | None:

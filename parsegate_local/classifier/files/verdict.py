@@ -23,6 +23,7 @@ from parsegate_local.file_types.text_kind import encodes_document, text_kind
 from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.package import child
 from parsegate_local.office.reader import load_package, translated_errors
+from parsegate_local.text.encoding import assume_encoding
 
 MAX_WORD_PAGE_CHARACTERS: Final = 12_000
 """Twice what a page of small print holds. A longer one stands for several pages whose breaks were not recorded."""
@@ -60,7 +61,7 @@ _UNDECODED: Final = re.compile("[\ufffd\ue000-\uf8ff]")
 
 
 def classify_file(
-    content: BinaryIO, filename: str, *, with_text: bool = True, charset: str | None = None
+    content: BinaryIO, filename: str, *, with_text: bool = True, charset: str | None = None, encoding: str | None = None
 ) -> ClassifiedPages:
     """Classify a text, Markdown, CSV, HTML, DOCX, XLSX or PPTX file. Any other type has the reason `not_pdf`.
 
@@ -71,7 +72,7 @@ def classify_file(
     if not _is_routed(content, filename, kind):
         return ClassifiedPages(file_reason=PageReason.NOT_PDF)
     try:
-        with collect_caveats() as caveats:
+        with collect_caveats() as caveats, assume_encoding(encoding):
             pages = _read_checked(content, filename, kind, charset)
     except NeedsProvider as finding:
         return ClassifiedPages(file_reason=finding.reason)

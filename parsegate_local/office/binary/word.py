@@ -48,7 +48,7 @@ def check_old_word(ole: olefile.OleFileIO, stream: bytes, table: bytes) -> None:
 
     stories = story_pieces(stream, table)
     read_pieces = stories["body"] + stories["footnotes"] + stories["endnotes"]
-    boxed_text = "".join(piece.text(stream) for piece in stories["text boxes"])
+    boxed_text = "".join(piece.text(stream) for piece in stories["text boxes"] + stories["header text boxes"])
     if _WORD_CHARACTER.search(_FIELD_CODE.sub(r"\2", boxed_text)):  # a floating object is a field in a text box
         note_text_box("DOCX")
     _check_fields(ole, "".join(piece.text(stream) for piece in read_pieces) + boxed_text)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, pairwise
 from typing import Final, NamedTuple
 
@@ -12,8 +12,11 @@ _SECOND_TABLE: Final = 0x0200
 _FORMAT_PAGE_BYTES: Final = 512
 _PIECE_TABLE: Final = 0x01A2
 """Where the file's header has its position and size."""
-_STORIES: Final = ("body", "footnotes", "headers", "macros", "comments", "endnotes", "text boxes")
-"""The parts of the text, in the order of the file. Its header has their lengths, from ``ccpText`` to ``ccpTxbx``."""
+_STORY_LENGTHS: Final = 0x4C
+_NOTE_TABLES: Final = (0xAA, 0xB2, 0x20A, 0x212)
+"""Where the header lists the references and the texts of footnotes and endnotes."""
+_STORIES: Final = ("body", "footnotes", "headers", "macros", "comments", "endnotes", "text boxes", "header text boxes")
+"""The parts of the text, in the order of the file. Its header has their lengths, from ``ccpText`` to ``ccpHdrTxbx``."""
 
 
 class Piece(NamedTuple):
@@ -82,7 +85,7 @@ def pieces_between(pieces: list[Piece], first: int, last: int) -> Iterator[Piece
 def story_pieces(stream: bytes, table: bytes) -> dict[str, list[Piece]]:
     """Return the pieces of the body, the notes and the other parts of the text."""
     pieces = list(text_pieces(stream, table))
-    lengths = struct.unpack_from(f"<{len(_STORIES)}I", stream, 0x4C)
+    lengths = struct.unpack_from(f"<{len(_STORIES)}I", stream, _STORY_LENGTHS)
     spans = pairwise(accumulate(lengths, initial=0))
     return {name: list(pieces_between(pieces, *span)) for name, span in zip(_STORIES, spans, strict=True)}
 
@@ -127,6 +130,23 @@ def replace_text(stream: bytes, table: bytes, replacements: Sequence[Replacement
     pieces += pieces_between(stored, position, length)
     piece_table = _piece_table([*modifiers, *indexes], pieces, length)
     struct.pack_into("<II", text, _PIECE_TABLE, len(table), len(piece_table))
+    return bytes(text), table + piece_table
+
+
+def with_body(stream: bytes, table: bytes, body: Iterable[Piece]) -> tuple[bytes, bytes]:
+    """Return both streams of a document that has only these pieces. They keep their formatting."""
+    pieces = []
+    length = 0
+    for piece in body:
+        pieces.append(piece._replace(position=length))
+        length += (piece.end - piece.start) // piece.width
+    _, modifiers = _read_modifiers(stream, table)
+    piece_table = _piece_table(modifiers, pieces, length)
+    text = bytearray(stream)
+    struct.pack_into("<II", text, _PIECE_TABLE, len(table), len(piece_table))
+    struct.pack_into(f"<{len(_STORIES)}I", text, _STORY_LENGTHS, length, *[0] * (len(_STORIES) - 1))
+    for position in _NOTE_TABLES:
+        struct.pack_into("<II", text, position, 0, 0)
     return bytes(text), table + piece_table
 
 

@@ -29,16 +29,27 @@ def shown_margins(package: Package, main: str, root: Element | None = None) -> s
     on_first_page = margins_of(package, main, sections[0], {first_type})
     if enabled == on_first_page or _has_page_break(root, sections):
         return enabled
-    lines = _count_lines(root)
-    if lines <= _MAX_LINES_OF_ONE_PAGE and not descendants(root, "drawing", "pict", "object"):
-        return on_first_page
+    has_pictures = bool(descendants(root, "drawing", "pict", "object"))
     has_text = any(descendants(package.read(name), "t") for name in enabled - on_first_page)
-    if lines < _MIN_LINES_OF_TWO_PAGES and has_text:
+    is_longer = may_have_second_page(_count_lines(root), has_pictures=has_pictures, adds_text=has_text)
+    return enabled if is_longer else on_first_page
+
+
+def may_have_second_page(lines: int, *, has_pictures: bool, adds_text: bool) -> bool:
+    """Judge a document without page breaks. A doubt is noted if a later page's header or footer `adds_text`."""
+    if lines <= _MAX_LINES_OF_ONE_PAGE and not has_pictures:
+        return False
+    if lines < _MIN_LINES_OF_TWO_PAGES and adds_text:
         note_caveat(
             Caveat.UNCERTAIN_LAYOUT,
             "The result has the header or footer of later pages, although the document may have only one page.",
         )
-    return enabled
+    return True
+
+
+def paragraph_lines(characters: int) -> int:
+    """Estimate how many lines a paragraph of this length takes."""
+    return max(1, math.ceil(characters / _LINE_CHARACTERS))
 
 
 def enabled_types(package: Package, main: str, root: Element) -> set[str]:
@@ -75,6 +86,6 @@ def _has_page_break(root: Element, sections: list[Element]) -> bool:
 def _count_lines(element: Element) -> int:
     if local_name(element) == "p":
         characters = sum(len(text.text or "") for text in descendants(element, "t"))
-        return max(1, math.ceil(characters / _LINE_CHARACTERS)) + len(descendants(element, "br"))
+        return paragraph_lines(characters) + len(descendants(element, "br"))
     lines = [_count_lines(inner) for inner in element]
     return max(lines, default=0) if local_name(element) == "tr" else sum(lines)

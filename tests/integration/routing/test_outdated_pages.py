@@ -21,6 +21,7 @@ from tests.support.routed_jobs import LOCAL, PAID, origins, routed
 from tests.support.samples.damaged_pdfs import PACKED, with_stream
 from tests.support.samples.local_parsing import saved
 from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.samples.office import doc_with_margins
 from tests.support.samples.routed_files import presentation, word_pages, workbook
 
 RELEASED_VERSIONS = (1, 2, 3)
@@ -154,6 +155,7 @@ def test_fallback_pages_that_a_retry_renews_without_verification_have_the_warnin
         ("a.pdf", lambda: mixed_pdf("pp"), PDF_CHANGED),
         ("a.docx", lambda: word_pages("The rent"), WORD_CHANGED),
         ("a.pptx", lambda: saved(presentation()), WORD_CHANGED),
+        ("a.DOC", lambda: doc_with_margins("The rent", {"header": "Draft"}), LAST_CHANGED[FileGroup.OLD_WORD]),
         ("a.xlsx", lambda: saved(workbook([1, 2])), OTHER_CHANGED),
         ("a.html", lambda: WEB_PAGE, OTHER_CHANGED),
         ("web.xls", lambda: WEB_PAGE, OTHER_CHANGED),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import itertools
 import random
 import struct
 import zipfile
@@ -90,6 +91,31 @@ def doc(text, *, page_starts=0, picture=PHOTO[:20_000]):
         {"WordDocument": bytes(stream) + text.encode("utf-16-le"), "0Table": table}
         | ({"Data": picture} if picture else {})
     )
+
+
+def doc_with_margins(body, *sections, even_pages=False):
+    """Word 97. Each section has texts by names such as "first header", and perhaps the switch "title page"."""
+    slots = ("even header", "header", "even footer", "footer", "first header", "first footer")
+    texts = [""] * 6 + [f"{section[slot]}\r\r" if slot in section else "" for section in sections for slot in slots]
+    body += "\r"
+    margins = "".join(texts) + "\r"
+    bounds = [*itertools.accumulate(map(len, texts), initial=0), len(margins)]
+    stream = bytearray(1024) + (body + margins).encode("utf-16-le")
+    struct.pack_into("<HH", stream, 0, 0xA5EC, 0xC1)
+    struct.pack_into("<I4xI", stream, 0x4C, len(body), len(margins))
+    struct.pack_into("<H3s", stream, 1000, 3, b"\x0a\x30\x01")
+    properties = (struct.pack("<2xI6x", 1000 if section.get("title page") else 0xFFFF_FFFF) for section in sections)
+    parts = {
+        0x1A2: struct.pack("<BI2IHIH", 2, 16, 0, len(body + margins), 0, 1024, 0),
+        0xCA: bytes(4 * (len(sections) + 1)) + b"".join(properties),
+        0xF2: struct.pack(f"<{len(bounds)}I", *bounds),
+        0x192: bytes([even_pages]),
+    }
+    table = b""
+    for position, part in parts.items():
+        struct.pack_into("<II", stream, position, len(table), len(part))
+        table += part
+    return ole({"0Table": table, "WordDocument": bytes(stream)})
 
 
 def ppt(slides):

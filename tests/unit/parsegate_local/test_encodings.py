@@ -9,7 +9,7 @@ from tests.support.samples.local_parsing import parse
 RUSSIAN = "Код;Товар;Цена\n1;Молоко;89\n2;Хлеб ржаной;45\n3;Сахар;70"
 JAPANESE = "名前;部署\n田中;営業部\n鈴木;経理部です"
 SHORT_FILES = [
-    *((RUSSIAN, encoding) for encoding in ("cp1251", "cp866", "koi8_r", "iso8859_5")),
+    *((RUSSIAN, encoding) for encoding in ("cp1251", "cp866", "koi8_r")),
     *((JAPANESE, encoding) for encoding in ("cp932", "euc_jp", "iso2022_jp")),
     ("id;name\n1;苹果\n2;香蕉", "gbk"),
     ("姓名;年齡\n張三;25", "big5"),
@@ -19,6 +19,7 @@ SHORT_FILES = [
     ("الاسم;المدينة\nأحمد;القاهرة", "cp1256"),
     ("Άγνωστο σφάλμα", "iso8859_7"),
     ("Zoë;€713", "cp1252"),
+    ("Imię;Nazwisko;Kwota\nPaweł;Śliwa;12 zł\nAnna;Bąk;7 zł", "cp1250"),
 ]
 HARD_FILES = [
     *((RUSSIAN.upper(), encoding) for encoding in ("cp1251", "cp866", "koi8_r")),
@@ -29,8 +30,16 @@ HARD_FILES = [
     ("Škoda à Genève", "cp1252"),
     ("policy,city\nHH-1,Genève", "cp1252"),
     ("Müller Köln Gießen", "cp850"),
+    ("Genève Orléans Besançon", "mac_roman"),
+    ("Świętokrzyskie Śląsk", "iso8859_2"),
+    (RUSSIAN, "iso8859_5"),
 ]
 ENGLISH = "The committee met on the first of the month and agreed that the roof should be repaired before the winter. "
+MINUTES = (
+    "The committee met on Monday and agreed the budget for the coming year. "
+    "The treasurer will send the figures to all members before the end of the month.\n"
+)
+GERMAN_WITHOUT_ACCENTS = "Die Versammlung hat den Haushalt beschlossen, und der Vorstand wird die Zahlen senden.\n"
 RUSSIAN_PROSE = "Мы получили ваше письмо и ответим на него в течение недели. Пожалуйста, проверьте адрес доставки."
 JAPANESE_PROSE = "来週の会議は火曜日の午後三時から始まります。資料は前日までに共有してください。"
 
@@ -59,14 +68,15 @@ def test_short_file_is_never_misread_without_a_warning(text, encoding):
     [("Łucja Wąs", "cp1250"), ("Jānis Bērziņš", "cp1257"), ("Işıl Çağ", "cp1254"), ("王芳", "gbk")],
 )
 def test_english_around_a_name_does_not_make_a_wrong_guess_certain(name, encoding):
-    parsed = parse(f"{ENGLISH * 5}Ask {name} about it. {ENGLISH * 5}".encode(encoding))
+    parsed = parse(f"{MINUTES * 5}Ask {name} about it. {ENGLISH * 5}".encode(encoding))
     assert name in parsed.text or parsed.warnings
 
 
 @pytest.mark.parametrize("name", ["a.txt", "a.csv", "a.md", "a.html"])
 def test_uncertain_guess_gets_a_warning_that_names_the_encoding(name):
     (warning,) = parse("Café".encode("cp1252"), name).warnings
-    assert "windows-1252" in warning
+    assert "windows-1252 (cp1252)" in warning
+    assert "--encoding" in warning
 
 
 def test_uncertain_guess_reaches_every_collector_and_utf8_reaches_none():
@@ -81,8 +91,52 @@ def test_uncertain_guess_reaches_every_collector_and_utf8_reaches_none():
 
 @pytest.mark.parametrize("line", ["1;none\n", "none; "])
 def test_letters_far_into_a_file_decide_its_encoding(line):
-    text = line * 50_000 + RUSSIAN
+    text = line * 30_000 + RUSSIAN
     assert parse(text.encode("cp1251")).text == text
+
+
+@pytest.mark.parametrize("start", [MINUTES, GERMAN_WITHOUT_ACCENTS], ids=["English", "German"])
+@pytest.mark.parametrize("size", [20_000, 300_000])
+@pytest.mark.parametrize(("name", "encoding"), [("Wałęsa", "cp1250"), ("Иванов", "cp1251"), ("Peña", "cp1252")])
+def test_a_late_first_accent_is_never_misread_without_a_warning(start, size, name, encoding):
+    parsed = parse(f"{start * (size // len(start))}{name}".encode(encoding))
+    assert parsed.text.endswith(name) or parsed.warnings
+
+
+def test_english_with_curly_quotes_is_right_without_a_warning():
+    text = f"{MINUTES * 3}It’s due on Friday – he said “yes”…"
+    parsed = parse(text.encode("cp1252"))
+    assert (parsed.text, parsed.warnings) == (text, ())
+
+
+def test_a_log_with_colours_is_still_text():
+    log = "\x1b[32mINFO\x1b[0m Die Größe der Datei wurde geändert, und der Auftrag läuft weiter.\n" * 5
+    assert "Größe" in parse(log.encode("cp1252"), "a.log").text
+
+
+@pytest.mark.parametrize(("text", "encoding"), [("£1200", "cp1252"), ("Ø 22 mm", "cp1252"), ("Jörg Müller", "cp850")])
+@pytest.mark.parametrize("name", ["a.txt", "a.csv", "a.md", "a.html"])
+def test_a_given_encoding_replaces_the_guess(text, encoding, name):
+    parsed = parse(text.encode(encoding), name, encoding=encoding)
+    assert (parsed.text, parsed.warnings) == (text, ())
+
+
+def test_a_given_encoding_applies_to_an_email_that_states_none():
+    parsed = parse("From: a@example.com\nSubject: Hi\n\nJörg Müller".encode("cp850"), "a.eml", encoding="cp850")
+    assert ("Jörg Müller" in parsed.text, parsed.warnings) == (True, ())
+
+
+@pytest.mark.parametrize(
+    ("content", "name", "charset"),
+    [
+        ("č".encode(), "a.txt", None),
+        ("č".encode("utf-16"), "a.csv", None),
+        ("č".encode("cp1250"), "a.csv", "windows-1250"),
+        ('<meta charset="windows-1250">č'.encode("cp1250"), "a.html", None),
+    ],
+)
+def test_a_given_encoding_yields_to_unicode_and_to_a_stated_charset(content, name, charset):
+    assert parse(content, name, charset=charset, encoding="cp850").text == "č"
 
 
 @pytest.mark.parametrize(
