@@ -85,6 +85,14 @@ def find_kept_contents(hashes: Collection[str], reach: Reach) -> set[str]:
     return _kept_files(histories)
 
 
+def find_unbought_contents(hashes: Collection[str], reach: Reach) -> set[str]:
+    """Those of the SHA-256 hashes that a new choice would keep local, because no whole paid result outweighs it."""
+    histories = _Histories(_History)
+    for some in chunked(hashes, IDS_PER_QUERY):
+        _read_jobs(histories, content_hash(), some, reach)
+    return set(hashes) - {file for (file, _), history in histories.items() if history.bought_at == _STILL}
+
+
 def find_kept_sources(urls: Sequence[str], reach: Reach) -> set[str]:
     """Like `find_kept_contents`, for URLs. This scans the documents, and a deleted one has no URL."""
     histories = _Histories(_History)

@@ -9,15 +9,18 @@ from typing import Any, Final
 
 import click
 
+from domain.config.sources import TOKEN_FILE
 from domain.errors import BadSetting
 from domain.job.known_files import KnownFiles
 from domain.settings import Mode, Settings
 from parsegate.cli.connection import call, uses_server_of_data_dir
-from parsegate.runtime.second_ledger import describe_local_reach
+from parsegate.runtime.data_folder import read_line
+from parsegate.runtime.home_notes import read_local_files
 from parsegate_client import Client
 
 MAX_LOOKUP_VALUES: Final = 1000
 """The server's limit for one request."""
+_SEARCH: Final = "/v1/local-only/search"
 STAYS_LOCAL: Final = "This command's settings choose local mode, so this is local, although the server is not."
 
 upload_local_option: Final = click.option(
@@ -107,23 +110,43 @@ class CommandMode:
         return {"keep_local": True} if self.is_local_by_choice else {}
 
 
-def describe_unshared_choice(mode: CommandMode, settings: Settings, status: Mapping[str, Any]) -> str | None:
-    """The warning for a choice of local mode that another data directory with this API key will not know."""
-    if not mode.is_local_by_choice or status["simulator"] or not uses_server_of_data_dir(settings):
-        return None
-    return describe_local_reach(settings)
+def is_users_installation(settings: Settings) -> bool:
+    """Whether a command uses its data directory's running server as the owner, and so adds to the list of local files.
+
+    Any other server or token may be another tenant's, whose choices must not bind this user's other work.
+    """
+    token = settings.client_token
+    is_owner = token is None or token.get_secret_value() == read_line(settings.data_dir / TOKEN_FILE)
+    return is_owner and uses_server_of_data_dir(settings)
 
 
-def find_known_files(client: Client, hashes: Sequence[str], urls: Sequence[str] = ()) -> KnownFiles:
-    """Ask the server which of the files must stay local."""
+def find_known_files(
+    client: Client, hashes: Sequence[str], urls: Sequence[str] = (), *, user_id: str | None = None, dry_run: bool
+) -> KnownFiles:
+    """Ask the server which of the files must stay local.
+
+    Those on the home directory's list count as choices. The server records these, except in a dry run.
+    """
     known = KnownFiles()
     for name, values in (("sha256", hashes), ("source_urls", urls)):
-        for response in post_in_batches(client, "/v1/local-only/search", name, values):
+        for response in post_in_batches(client, _SEARCH, name, values):
             known.kept_local.update(response["kept_local"])
             for document in response["documents"]:
                 file = document.get("source_url", document["sha256"])
                 known.tagged.setdefault(file, []).append(document.get("job_id"))
+    listed = read_local_files().intersection(hashes).difference(known.kept_local, known.tagged)
+    responses = post_in_batches(client, _SEARCH, "chosen", sorted(listed))
+    unbought = [sha256 for response in responses for sha256 in response["kept_local"]]
+    known.kept_local.update(unbought)
+    if not dry_run:
+        record_choices(client, unbought, user_id)
     return known
+
+
+def hand_over_local_files(client: Client, settings: Settings) -> None:
+    """Tell the user's own server the whole list, before a command acts on stored files."""
+    if is_users_installation(settings):
+        find_known_files(client, sorted(read_local_files()), dry_run=False)
 
 
 def record_choices(client: Client, hashes: Sequence[str], user_id: str | None) -> None:

@@ -6,24 +6,22 @@ directories. So a directory that is moved keeps its keys, and one that is delete
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 import shlex
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
-from typing import Final, Literal, TextIO
+from typing import Final, TextIO
 
-from domain.config.home_paths import find_home
 from domain.config.sources import MADE_BY_DEFAULT_FILE, USED_KEYS_FILE
 from domain.errors import BadSetting
 from domain.settings import Settings
 from parsegate.runtime.data_folder import read_line
+from parsegate.runtime.home_notes import locked_note, open_private
 
-NOTE_FILE: Final = "parsegate/data-directories"
-"""Below `XDG_STATE_HOME`, or ``~/.local/state``. Each line is a path, as a JSON string."""
+NOTE_FILE: Final = "data-directories"
+"""One of the `home_notes`. Each line is a path, as a JSON string."""
 
 
 class SecondLedger(BadSetting):
@@ -36,28 +34,17 @@ def check_key_use(settings: Settings) -> None:
         raise _refusal(settings, other)
 
 
-def describe_local_reach(settings: Settings) -> str | None:
-    """The warning for a local run whose choices the API key's data directory would not know."""
-    if (other := _read_other_ledger(settings)) is None:
-        return None
-    return (
-        f"warning: Local mode and the tag local-only are remembered only in {settings.data_dir.resolve()}. This API "
-        f"key is used with the data directory {other}, and a run there would upload these files. To keep them local "
-        f"there too, repeat this command, with a new folder for any -o, after: {_export(other)}"
-    )
-
-
 def record_key_use(settings: Settings) -> None:
     """`check_key_use`, and record the use. Of two new directories that start at once, only one passes."""
     if (fingerprint := _fingerprint(settings)) is None:
         return
     folder = settings.data_dir.resolve()
-    with _locked_note(may_create=True) as note:
+    with locked_note(NOTE_FILE, may_write=True) as note:
         folders = _read_folders(note)
         if (other := _find_other_ledger(settings, fingerprint, folders)) is not None:
             raise _refusal(settings, other)
         if not _has_used(folder, fingerprint):
-            with suppress(OSError), open(folder / USED_KEYS_FILE, "a", opener=_open_private) as used:
+            with suppress(OSError), open(folder / USED_KEYS_FILE, "a", opener=open_private) as used:
                 print(fingerprint, file=used)
         if note is not None and folder not in folders:
             with suppress(OSError):
@@ -74,7 +61,7 @@ def _fingerprint(settings: Settings) -> str | None:
 def _read_other_ledger(settings: Settings) -> Path | None:
     if (fingerprint := _fingerprint(settings)) is None:
         return None
-    with _locked_note(may_create=False) as note:
+    with locked_note(NOTE_FILE, may_write=False) as note:
         return _find_other_ledger(settings, fingerprint, _read_folders(note))
 
 
@@ -105,29 +92,6 @@ def _has_used(folder: Path, fingerprint: str) -> bool:
     return fingerprint in (read_line(folder / USED_KEYS_FILE) or "")
 
 
-@contextmanager
-def _locked_note(*, may_create: bool) -> Iterator[TextIO | None]:
-    """Yield the note, open for reading and writing. Yield None if it is missing or cannot be written."""
-    with ExitStack() as stack:
-        note = None
-        if (path := _note_path()) is not None:
-            with suppress(OSError):
-                if may_create:
-                    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-                mode: Literal["a+", "r+"] = "a+" if may_create else "r+"
-                note = stack.enter_context(open(path, mode, errors="replace", opener=_open_private))
-                fcntl.flock(note, fcntl.LOCK_EX)
-        yield note
-
-
-def _note_path() -> Path | None:
-    state = Path(os.environ.get("XDG_STATE_HOME", ""))
-    if state.is_absolute():
-        return state / NOTE_FILE
-    home = find_home(os.environ)
-    return None if home is None else home / ".local/state" / NOTE_FILE
-
-
 def _read_folders(note: TextIO | None) -> list[Path]:
     """Return the listed directories, oldest first. A damaged line is left out."""
     if note is None:
@@ -138,7 +102,3 @@ def _read_folders(note: TextIO | None) -> list[Path]:
         with suppress(ValueError, TypeError):
             folders.append(Path(json.loads(line)))
     return folders
-
-
-def _open_private(path: str, flags: int) -> int:
-    return os.open(path, flags, 0o600)

@@ -166,8 +166,7 @@ def _use_key(settings: Settings, provider: Provider, *, is_local: bool) -> None:
 def _without_second_ledger(settings: Settings, provider: Provider, *, is_local: bool, is_command: bool) -> Settings:
     """Raise `SecondLedger`, or in local mode go on without the key, so that no later switch can use it.
 
-    A command records the key only when it starts to work, because a dry run uses none. It has its own warning for
-    local mode, `describe_local_reach`.
+    A command records the key only when it starts to work, because a dry run uses none.
     """
     if provider.data_set is DataSet.TRIAL:
         return settings

@@ -21,7 +21,7 @@ from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import SubmissionValidator
 from models.admin.tokens import Bearer, TokenScope
-from models.jobs.local_choices import find_kept_contents, find_kept_sources
+from models.jobs.local_choices import find_kept_contents, find_kept_sources, find_unbought_contents
 from models.jobs.local_only import find_by_content, find_by_id, find_by_source, is_protected, uploaded_documents
 from models.jobs.records import request_local_only
 from models.tables import Document, Job
@@ -41,6 +41,12 @@ class LocalOnlySearchRequest(BaseModel, extra="forbid"):
 
     sha256: list[Sha256] = Field([], max_length=MAX_VALUES, fail_fast=True)
     source_urls: list[UrlText] = Field([], max_length=MAX_VALUES, fail_fast=True)
+    chosen: list[Sha256] = Field(
+        [],
+        max_length=MAX_VALUES,
+        fail_fast=True,
+        description="`kept_local` has those of these that a choice made now would keep local. Nothing is recorded.",
+    )
 
 
 class LocalOnlyRequest(BaseModel, extra="forbid"):
@@ -113,7 +119,7 @@ class LocalOnlySearch(Resource):
         file does not count.
         """
         request = validate_object(LocalOnlySearchRequest, await read_json(req, MAX_JSON_BYTES, USAGE))
-        resp.media = await run_in(self._pool, _search, request, bearer_of(req).reach)
+        resp.media = await run_in(self._pool, _search, request, bearer_of(req))
 
 
 class LocalOnly(Resource):
@@ -157,7 +163,8 @@ class LocalOnly(Resource):
         return LocalOnlyResponse(documents=documents)
 
 
-def _search(request: LocalOnlySearchRequest, reach: Reach) -> LocalOnlySearchResponse:
+def _search(request: LocalOnlySearchRequest, bearer: Bearer) -> LocalOnlySearchResponse:
+    reach = bearer.reach
     searched = reach.with_colleagues()
     found = [*find_by_content(request.sha256, searched), *find_by_source(request.source_urls, searched)]
     documents = []
@@ -169,6 +176,7 @@ def _search(request: LocalOnlySearchRequest, reach: Reach) -> LocalOnlySearchRes
             of_colleagues.append(job.document)
     documents += _matched_values(of_colleagues, request)
     kept = find_kept_contents(request.sha256, searched) | find_kept_sources(request.source_urls, searched)
+    kept |= find_unbought_contents(request.chosen, bearer.tenant_reach.with_colleagues())
     return LocalOnlySearchResponse(documents=documents, kept_local=sorted(kept))
 
 

@@ -14,7 +14,7 @@ from parsegate.cli.commands.parameters import Choice, confirm
 from parsegate.cli.connection import call, connect
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_ids
-from parsegate.cli.local_mode import read_status, upload_local_option
+from parsegate.cli.local_mode import hand_over_local_files, read_status, upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate.cli.quote_notes import rate_note
 
@@ -72,6 +72,8 @@ def redo_jobs(
         )
     with connect(timeout_s=_TIMEOUT_S) as client:
         read_status(client)
+        if not dry_run:
+            hand_over_local_files(client, read_settings())
         request = {
             "provenance": provenance,
             "job_ids": resolve_job_ids(client, job_ids),

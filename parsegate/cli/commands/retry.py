@@ -14,7 +14,7 @@ from parsegate.cli.commands.parameters import Choice, confirm
 from parsegate.cli.connection import call, connect
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_ids
-from parsegate.cli.local_mode import read_status, upload_local_option
+from parsegate.cli.local_mode import hand_over_local_files, read_status, upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate_client import Client, Conflict, InvalidRequest, NotFound, PermissionDenied
 
@@ -71,6 +71,8 @@ def retry_jobs(
     body = _request_body(tier, upload_local=upload_local)
     with connect() as client:
         read_status(client)
+        if not dry_run:
+            hand_over_local_files(client, read_settings())
         selected = resolve_job_ids(client, job_ids) if job_ids else _find_unretried(client, states, since, tenant)
         bodies: dict[str, Json] = dict.fromkeys(selected, body)
         is_all_accepted = True

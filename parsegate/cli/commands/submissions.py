@@ -23,13 +23,14 @@ from parsegate.cli.local_mode import (
     STAYS_LOCAL,
     CommandMode,
     describe_kept,
-    describe_unshared_choice,
     fields_for_inputs,
     find_known_files,
+    is_users_installation,
     read_status,
     record_choices,
 )
 from parsegate.cli.parse.server.joined_server import PlanPrice, keep_to_own_budget
+from parsegate.runtime.home_notes import add_local_files
 from parsegate_client import Client
 
 
@@ -64,15 +65,16 @@ def plan_submissions(
     mode = CommandMode.of(given, settings, status, upload_local=upload_local)
     if mode.overrides_server:
         click.echo(STAYS_LOCAL, err=True)
-    if (warning := describe_unshared_choice(mode, settings, status)) is not None:
-        click.echo(warning, err=True)
     shared = {**fields, **mode.fields, **fields_for_inputs(map(str, files), given)}
     if "documents_only" in shared and not mode.is_local and not dry_run:
         _note_non_documents(files)
-    if has_local_only_tag(fields.get("tags", ())):
-        return [FileSubmission(path, shared) for path in files]
     hashes = [_sha256(path) for path in files]
-    known = find_known_files(client, sorted(set(hashes)))
+    has_tag = has_local_only_tag(fields.get("tags", ()))
+    if (has_tag or mode.is_local_by_choice) and not dry_run and is_users_installation(settings):
+        add_local_files(hashes)
+    if has_tag:
+        return [FileSubmission(path, shared) for path in files]
+    known = find_known_files(client, sorted(set(hashes)), user_id=fields.get("user_id"), dry_run=dry_run)
     if mode.is_local_by_choice and not dry_run:
         # A repeated --document-id gets no new job, which would have recorded the choice.
         record_choices(client, sorted(set(hashes) - known.kept_local), fields.get("user_id"))

@@ -215,7 +215,7 @@ class _Steps:
         for item in inputs:
             with contextlib.suppress(FileFailed):  # `read` reports it.
                 contents[item] = read_input(item).content
-        known = find_known_inputs(server, contents)
+        known = find_known_inputs(server, contents, dry_run=self.dry_run)
         local = [item for item, content in contents.items() if content in known.tagged or content in known.kept_local]
         for item in local:
             reason = "Local mode was chosen for it."

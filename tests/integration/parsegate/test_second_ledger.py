@@ -87,7 +87,7 @@ def test_runs_that_use_no_key_neither_stop_nor_count(folders):
     folders.parse("a", "--dry-run")
     folders.parse("a", "--simulator")
     folders.parse("a", PARSEGATE_MODE="local")
-    folders.parse("b")
+    folders.parse("b", "--upload-local")
 
     folders.parse("a", "--simulator")
     folders.parse("a", "--mode", "local")
@@ -97,30 +97,25 @@ def test_runs_that_use_no_key_neither_stop_nor_count(folders):
     assert folders.paid == 1
 
 
-@pytest.mark.parametrize(
-    ("options", "settings"),
-    [(("--mode", "local", "--tag", "local-only"), {}), ((), {"PARSEGATE_MODE": "local"})],
-)
-def test_a_local_run_names_the_directory_that_would_upload_its_file(folders, tmp_path, options, settings):
-    folders.parse("a")
-    assert advised_directories(folders.parse("a", *options, **settings)) == []
-    pdf(tmp_path / "letter.pdf")
+@in_default_tier
+def test_a_local_run_in_another_directory_keeps_its_file_local_until_it_is_bought(folders):
+    folders.parse("hr", "--mode", "local")
 
-    [shared] = advised_directories(folders.parse("b", *options, "-o", "out", **settings))
-    assert advised_directories(folders.parse("b", *options, "-o", "new", PARSEGATE_DATA_DIR=shared, **settings)) == []
-    folders.parse("a")
+    folders.parse("parent", "-o", "out")
+    assert folders.paid == 0
 
+    folders.parse("parent", "-o", "out", "--upload-local")
     assert folders.paid == 1
 
 
-def test_submit_to_a_local_server_names_that_directory_too(folders, tmp_path):
-    folders.parse("a")
-
+def test_submit_to_a_local_server_keeps_its_file_local_in_other_directories_too(folders):
     with folders.up("b", PARSEGATE_MODE="local") as server:
         server.ready_url()
-        done = run(folders.settings, "submit", "../letter.pdf")
+        run(folders.settings, "submit", "../letter.pdf").check_returncode()
 
-    assert (done.returncode, advised_directories(done.stderr)) == (0, [f"{tmp_path}/a/parsegate-data"])
+    folders.parse("a")
+
+    assert folders.paid == 0
 
 
 def test_doctor_predicts_the_stop_and_records_nothing(folders, tmp_path):

@@ -28,7 +28,7 @@ effective settings, with secrets masked, and reports every unknown name.
 AFTER: Final = """
 ## One key, one ledger
 
-Each data directory has its own budgets, paid pages and record of what stays local. So a directory that Parsegate made
+Each data directory has its own budgets and paid pages. So a directory that Parsegate made
 by default stops before it first uses an API key that another one has used. Set `PARSEGATE_DATA_DIR` to that other
 directory to share its ledger, or to this one for a ledger of its own. Trials, local runs and `PARSEGATE_DATABASE_URL`
 are exempt. Sharing only the database would pay again, because the results are in the store.
@@ -36,6 +36,16 @@ are exempt. Sharing only the database would pay again, because the results are i
 The directories are listed, without any key, in `~/.local/state/parsegate/data-directories`, or under `XDG_STATE_HOME`.
 After you rename a project's folder, its directory counts again only once it has run with the key.
 Each has a `.gitignore`, because it holds secrets and documents.
+
+## Local files in other data directories
+
+`parse` and `submit` add the SHA-256 of each file that you keep local, by choice or with the tag `local-only`, to
+`local-files` beside that list. They do so only on their data directory's server, with its admin token, and never in a
+dry run. Nothing removes a hash. If the list cannot be written, the choice holds only in its data directory.
+
+On any server, `parse`, `submit` and `compare` record a [choice of local mode](guides/without-a-key.md#local-mode-is-remembered)
+for their inputs that are on the list. On their data directory's server, `jobs retry` and `jobs redo` do that for the
+whole list. So such a file is uploaded only if you ask for that, or if the server already has a whole paid result of it.
 
 ## The home directory
 

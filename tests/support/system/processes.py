@@ -18,7 +18,7 @@ from tests.support.system.servers import tail
 
 OWN_SETTINGS = ("PARSEGATE_", "LLAMA_CLOUD_", "LLAMAPARSE_", "SERVICE_MODE", "OTEL_", "COLUMNS", "LINES")
 NO_HOME_NOTE = {"XDG_STATE_HOME": os.devnull}
-"""Parsegate cannot keep its list of data directories there, so it leaves the home directory alone and stops nothing."""
+"""Parsegate cannot keep its lists of data directories and local files there, so no test's lists reach another's."""
 _numbers = itertools.count(1)
 
 

@@ -1,7 +1,7 @@
 """Finds the inputs for which local mode was chosen, in this run or earlier, and has that remembered.
 
 The output folder's record has their paths and contents, until a paid result is written there. The server has their
-contents, for other folders and commands.
+contents, for other folders and commands, and so has the home directory, for other data directories.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from parsegate.cli.parse.kept_local.local_only import contents_outside_run, file
 from parsegate.cli.parse.plan.planner import Version
 from parsegate.cli.parse.record.manifest import Manifest
 from parsegate.cli.parse.server.interface import Server
+from parsegate.runtime.home_notes import add_local_files
 
 
 @dataclass
@@ -52,6 +53,8 @@ class LocalChoices:
             else:
                 record.add(item.source, item.label, content)
                 contents.append(content)
+        if self.server.is_users_installation and not self.server.mode.uploads_local:
+            add_local_files(file_hashes(contents))
         if self.server.mode.is_local_by_choice:
             unknown = [content for content in contents if content not in self.on_server]
             record_choices(self.server.client, file_hashes(unknown), user_id)

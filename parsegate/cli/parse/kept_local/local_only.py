@@ -22,6 +22,7 @@ from parsegate.cli.parse.record.remembered_files import RememberedFiles
 from parsegate.cli.parse.report.progress import Report, count
 from parsegate.cli.parse.results.writer import FileFailed
 from parsegate.cli.parse.server.interface import UNFINISHED_STATES, Server
+from parsegate.runtime.home_notes import add_local_files
 from parsegate_client import APIError
 
 UPLOADED: Final = "It was uploaded to LlamaParse before, and the tag does not undo that."
@@ -91,11 +92,14 @@ class LocalOnly:
         others = [item for item in self._contents if item not in self.inputs]
         recorded = self._recorded(others)
         contents = {item: self._content(item) for item in others}
-        found = find_known_inputs(server, contents, [entry.content for entry in recorded.values()])
+        earlier = [entry.content for entry in recorded.values()]
+        found = find_known_inputs(server, contents, earlier, user_id=self._user_id, dry_run=self._dry_run)
         tagged = found.tagged
         known = [item for item in others if self._content(item) in tagged]
         self._add([*known, *(item for item, entry in recorded.items() if entry.content in tagged)])
         self._protect([entry for entry in self._unprotected_entries() if entry.content not in checked], server)
+        if server.is_users_installation and not self._dry_run:
+            add_local_files(file_hashes([*map(self._content, self.inputs), *self._left_out.values()]))
         return found.kept_local
 
     def _unprotected_entries(self) -> list[Entry]:
@@ -150,7 +154,7 @@ class LocalOnly:
     def summarize(self, server: Server) -> None:
         """Say how many inputs stayed local. With the tag, say how far it reaches, and otherwise how to lift it."""
         contents = {item: content for item, content in self._contents.items() if item in self.inputs}
-        job_ids = {} if server.is_scratch else find_known_inputs(server, contents).tagged
+        job_ids = {} if server.is_scratch else find_known_inputs(server, contents, dry_run=True).tagged
         items = [item for item in contents if item.shown not in self._report.unprotected_names]
         if not items:
             return
@@ -218,10 +222,18 @@ def contents_outside_run(files: RememberedFiles, versions: Mapping[Input, Versio
     return contents
 
 
-def find_known_inputs(server: Server, contents: Mapping[Input, str], more_contents: Iterable[str] = ()) -> KnownFiles:
+def find_known_inputs(
+    server: Server,
+    contents: Mapping[Input, str],
+    more_contents: Iterable[str] = (),
+    *,
+    user_id: str | None = None,
+    dry_run: bool,
+) -> KnownFiles:
     """`find_known_files` for inputs. It names a URL by its `Version.content`."""
     urls = {item.location: content for item, content in contents.items() if item.is_url}
-    known = find_known_files(server.client, file_hashes([*contents.values(), *more_contents]), list(urls))
+    hashes = file_hashes([*contents.values(), *more_contents])
+    known = find_known_files(server.client, hashes, list(urls), user_id=user_id, dry_run=dry_run)
     tagged = {urls.get(file, file): job_ids for file, job_ids in known.tagged.items()}
     return KnownFiles(tagged, {urls.get(file, file) for file in known.kept_local})
 

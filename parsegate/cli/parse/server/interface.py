@@ -90,6 +90,7 @@ class Server:
         has_key: its gateway has an API key. Another server's workers may have one even if it has none.
         host: the process that runs it.
         is_joined: another process runs it on this command's data folder.
+        is_users_installation: a run adds the files that it keeps local to the home directory's list.
     """
 
     client: Client
@@ -106,6 +107,7 @@ class Server:
     has_key: bool = True
     host: Host = field(default_factory=Host)
     is_joined: bool = False
+    is_users_installation: bool = False
 
     def job(self, job_id: str | None) -> Job:
         return Job.from_json(self.client.request("GET", f"/v1/documents/{job_id}").json())
