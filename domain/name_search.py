@@ -1,21 +1,37 @@
-"""How a search compares file names: without regard to case or Unicode form, in every script."""
+"""How a search compares file names: without regard to case, accents, the kind of apostrophe or Unicode form."""
 
 from __future__ import annotations
 
+import re
 import unicodedata
+from typing import Final
+
+_ACCENTS: Final = re.compile("[\u0300-\u036f\u0591-\u05bd\u05bf\u05c1\u05c2\u05c7\u064b-\u065f\u0670]")
+"""The accents of Latin, Greek and Cyrillic, and the optional marks of Hebrew and Arabic.
+
+The marks of other scripts, such as Hindi, Thai and Japanese, are vowels or make another letter, so they still count.
+"""
+_APOSTROPHES: Final = re.compile("[`\u2018\u2019\u201b\u2032\u02b9\u02bb\u02bc]")
+_PLAIN_LETTERS: Final = str.maketrans(
+    {"\N{LATIN SMALL LETTER DOTLESS I}": "i", "ø": "o", "ł": "l", "đ": "d", "ħ": "h", "æ": "ae", "œ": "oe"}
+)
+"""Letters that Unicode does not decompose, as they are typed on a keyboard that lacks them."""
 
 
 def fold(text: str) -> str:
-    """Return the form in which a name and a search are compared. Accents still count.
+    """Return the form in which a name and a search are compared.
 
     Folded names are stored, so a change to this function needs a migration.
     """
-    folded = unicodedata.normalize("NFKD", text).casefold()
-    # Turkish pairs its dotted and dotless letter i with other capitals than English does, so all four count as one.
-    folded = folded.replace("i\N{COMBINING DOT ABOVE}", "i").replace("\N{LATIN SMALL LETTER DOTLESS I}", "i")
+    # Typed as an apostrophe, this sign would decompose into a space and an accent.
+    folded = text.replace("\N{ACUTE ACCENT}", "'")
+    folded = unicodedata.normalize("NFKD", folded).casefold()
+    folded = _ACCENTS.sub("", folded).translate(_PLAIN_LETTERS)
+    folded = _APOSTROPHES.sub("'", folded)
     return unicodedata.normalize("NFKC", folded)
 
 
 def folded_filename(filename: str) -> str | None:
-    """Return the folded name to store, or None for an ASCII name, which both databases can fold themselves."""
-    return None if filename.isascii() else fold(filename)
+    """Return the folded name to store, or None if it is the ASCII name in lower case, which the databases can make."""
+    folded = fold(filename)
+    return None if filename.isascii() and folded == filename.lower() else folded

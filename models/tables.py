@@ -59,7 +59,7 @@ class Document(Base):
 
     `external_id` and `external_user_id` are the caller's ids if the UUID columns hold derived ones (`domain.ids`).
 
-    `folded_filename` is the name as a search compares it, or None if the name is ASCII (`domain.name_search`).
+    `folded_filename` is the name as a search compares it, or None for most ASCII names (`domain.name_search`).
 
     `charset` is the encoding that the `Content-Type` of the upload or the source stated.
 

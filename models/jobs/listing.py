@@ -11,7 +11,7 @@ from uuid import UUID
 from peewee import SQL, Case, NodeList, fn
 
 from domain.ids import CallerId, loose_uuid
-from domain.job.id_prefix import id_range
+from domain.job.id_prefix import id_range, parse_id_prefix
 from domain.job.states import RUNNING, JobState
 from domain.money.budgets import BudgetKey
 from domain.name_search import fold
@@ -24,6 +24,8 @@ from models.tables import Document, Job, SentFile
 
 NEWEST_JOBS: Final = 5_000
 """How many jobs a search by name on SQLite checks one by one."""
+UNMISTAKABLE_DIGITS: Final = 8
+"""A shorter search, such as 2024, starts some job's id by chance. It means an id only if no name has it."""
 
 
 @dataclass(frozen=True)
@@ -32,7 +34,7 @@ class JobFilter:
 
     Args:
         document_id, user_id: a UUID matches the internal id, and text the id as given, in every selected tenant.
-        text: part of the filename, in any case and Unicode form, or a complete job, document or correlation id.
+        text: part of the filename (see `fold`), the start of a job id, or a complete document or correlation id.
         since, until: inclusive bounds on the creation time.
         id_prefix: the first hex digits of the job id.
         latest: whether to leave out jobs that a retry or re-parse has replaced.
@@ -139,7 +141,7 @@ def _conditions(filters: JobFilter) -> list[Any]:
     if filters.user_id is not None:
         conditions.append(_has_id(filters.user_id, Document.user_id, Document.external_user_id))
     if filters.text is not None:
-        conditions.append(_matches_text(filters.text))
+        conditions.append(_matches_text(filters.text, filters.reach))
     if filters.job_ids is not None:
         conditions.append(Job.job_id.in_(list(filters.job_ids)))
     if filters.batch_id is not None:
@@ -182,14 +184,40 @@ def _documents_named(given: UUID) -> list[UUID]:
         return [given, *(document.document_id for document in derived)]
 
 
-def _matches_text(text: str) -> Any:
+def _matches_text(text: str, reach: Reach) -> Any:
     try:
         id_value = UUID(text)
     except ValueError:
-        return _has_name(text)
-    # Files are often named after a hash or an id. In one condition with the name, the ids could use no index.
+        return _has_name_or_id_prefix(text, reach)
     job: Any = Job.alias()
     has_id = (job.job_id == id_value) | job.document.in_(_documents_named(id_value)) | (job.correlation_id == id_value)
+    return _has_name_or(job, has_id, text)
+
+
+def _has_name_or_id_prefix(text: str, reach: Reach) -> Any:
+    try:
+        prefix = parse_id_prefix(text)
+    except ValueError:
+        return _has_name(text)
+    job_ids = [job.job_id for job in find_by_id_prefix(prefix, reach)]
+    if not job_ids:
+        return _has_name(text)
+    if len(prefix) < UNMISTAKABLE_DIGITS:
+        return _has_name(text) if _is_any_named(text, reach) else Job.job_id.in_(job_ids)
+    job: Any = Job.alias()
+    return _has_name_or(job, job.job_id.in_(job_ids), text)
+
+
+def _is_any_named(text: str, reach: Reach) -> bool:
+    query = Document.select().where(_is_named(Document, text), Document.deleted_at.is_null())
+    has_job = fn.EXISTS(within(Job.select(Job.job_id).where(Job.document == Document.document_id), reach))
+    with reading(), without_plan_cache():
+        return bool(query.where(has_job).exists())
+
+
+def _has_name_or(job: Any, has_id: Any, text: str) -> Any:
+    """Match the name, or the condition `has_id` on the alias `job`."""
+    # Files are often named after a hash or an id. In one condition with the name, the ids could use no index.
     named: Any = Document.alias()
     has_name = job.document.in_(named.select(named.document_id).where(_is_named(named, text)))
     jobs = job.select(job.job_id)

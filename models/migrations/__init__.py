@@ -59,6 +59,7 @@ _PYTHON_STEPS: Final[Mapping[str, Callable[[], None]]] = {
     "folded_names": fold_stored_names,
     "old_rows": convert_old_rows,
     "alert_urls": hide_stored_alert_urls,
+    "folded_names_without_accents": fold_stored_names,
 }
 """What runs after the SQL of the migration with this name, in its transaction."""
 

@@ -1,4 +1,4 @@
-"""The part of the migration `folded_names` that needs Python, because SQLite folds only ASCII."""
+"""The part of the migrations `folded_names` and `folded_names_without_accents` that needs Python."""
 
 # ruff: noqa: S608 - the statements are made of constants and placeholders
 
@@ -15,11 +15,12 @@ BATCH: Final = 5_000
 
 
 def fold_stored_names() -> None:
-    """Fill in `folded_filename` for the documents whose name is not ASCII. Other rows are not rewritten."""
+    """Fill in `folded_filename` for the documents whose name is not ASCII or has a backtick. Others need none."""
     mark = database.param
     size = "octet_length(filename)" if is_postgres() else "length(CAST(filename AS BLOB))"
     select = (
-        f"SELECT document_id, filename FROM document WHERE document_id >= {mark} AND {size} > length(filename) "
+        f"SELECT document_id, filename FROM document WHERE document_id >= {mark} "
+        f"AND {size} > length(replace(filename, '`', '')) "
         f"ORDER BY document_id LIMIT {BATCH}"
     )
     first_id = UUID(int=0).hex

@@ -115,3 +115,14 @@ def test_usage_counts_deleted_documents_apart(visit, capture):
     expect(page.locator("#submitted .big")).to_have_text("2")
     expect(page.locator("#submitted li")).to_have_text(["1 Failed", "1 Deleted"])
     capture(page, "deleted")
+
+
+def test_search_ignores_accents_and_apostrophes_and_takes_the_start_of_an_id(visit):
+    job = create_job(NOON, filename="John’s Résumé.pdf")
+    create_job(NOON, filename="letter.pdf")
+    page = open_page(visit, "jobs")
+    for text in ("resume", "john's", job.job_id.hex[:6]):
+        page.get_by_label("Name or id").fill(text)
+        with page.expect_navigation():
+            page.get_by_role("button", name="Search").click()
+        expect(page.locator(".jobs tbody .file")).to_have_text(["John’s Résumé.pdf"])

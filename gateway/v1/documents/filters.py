@@ -57,7 +57,9 @@ TENANT: Final = TextParameter(
     "tenant", "Return only this tenant's jobs. Other tenants require the admin scope.", max_length=MAX_TEXT_LENGTH
 )
 SEARCH: Final = TextParameter(
-    "q", "Search by part of the file name, or by job, document or correlation id.", max_length=MAX_TEXT_LENGTH
+    "q",
+    "Search by part of the file name, by the start of a job id, or by document or correlation id.",
+    max_length=MAX_TEXT_LENGTH,
 )
 CURSOR: Final = TextParameter("cursor", "The `next_cursor` of the previous page.", max_length=MAX_TEXT_LENGTH)
 LIST_PARAMETERS: Final = (STATE, DOCUMENT, USER, BATCH, LATEST, ID_PREFIX, SINCE, TENANT, SEARCH, LIMIT, CURSOR)

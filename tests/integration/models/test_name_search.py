@@ -10,7 +10,7 @@ from models.db.database import close_connection, database, open_database, transa
 from models.jobs.cancel import cancel_job
 from models.jobs.listing import JobFilter, _is_named, list_jobs
 from models.jobs.records import accept_submission
-from models.migrations import migrate, steps
+from models.migrations import migrate, newest, steps
 from models.storage.erasures import open_erasure
 from models.tables import Document
 from tests.support.database import KINDS, database_of, make_submission, state_of
@@ -44,14 +44,25 @@ def names_found(text, reach=EVERYTHING):
 
 MAC_RESUME = normalize("NFD", "Résumé.pdf")
 SEARCHES = {
-    "MÜLLER Vertrag.pdf": ["müller", "Müller vertrag", normalize("NFD", "müller"), "VERTRAG"],
+    "MÜLLER Vertrag.pdf": ["müller", "Müller vertrag", normalize("NFD", "müller"), "VERTRAG", "muller"],
     "Договор.pdf": ["договор", "ДОГОВОР.PDF"],
-    MAC_RESUME: ["Résumé", "RÉSUMÉ", MAC_RESUME],
+    MAC_RESUME: ["Résumé", "RÉSUMÉ", MAC_RESUME, "resume"],
     "Straße.pdf": ["STRASSE", "straße"],
     "STRESS.pdf": ["streß", "ｓｔｒｅｓｓ"],
     "İZMİR IŞIK.pdf": ["izmir", "ışık"],
-    "ΟΔΟΣΗΜΑ.pdf": ["οδος", "ΟΔΟΣ"],
+    "ΟΔΟΣΗΜΑ.pdf": ["οδος", "ΟΔΟΣ", "οδός"],
     "100%_Ü.pdf": ["%", "％", "_ü"],
+    "Cafe menu.pdf": ["café"],
+    "John’s lease.pdf": ["john's", "JOHN’S", "john´s", "john`s"],
+    "Mary's will.pdf": ["mary’s", "maryʼs"],
+    "Tom`s.pdf": ["tom`s", "tom's"],
+    "Łódź Søren.pdf": ["lodz soren", "ŁÓDŹ"],
+    "Hợp đồng.pdf": ["hop dong"],
+    "مُحَمَّد.pdf": ["محمد"],
+    "かぎ.pdf": ["かぎ"],
+    "かき.pdf": ["かき"],
+    "कुल.pdf": ["कुल"],
+    "कल.pdf": ["कल"],
 }
 
 
@@ -61,7 +72,7 @@ def check_searches():
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_search_ignores_case_and_unicode_form(kind, tmp_path):
+def test_a_search_ignores_case_accents_apostrophes_and_unicode_form(kind, tmp_path):
     with state_of(kind, tmp_path):
         for name in SEARCHES:
             submit(name)
@@ -90,6 +101,38 @@ def test_the_migration_folds_stored_names(kind, tmp_path, monkeypatch):
             close_connection()
 
 
+@pytest.mark.both_databases
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_migration_folds_again_the_names_that_kept_their_accents(kind, tmp_path):
+    with state_of(kind, tmp_path):
+        for name in SEARCHES:
+            submit(name)
+            folded = None if name.isascii() else normalize("NFKC", name).casefold()
+            Document.update(folded_filename=folded).where(Document.filename == name).execute()
+        migrate([(newest() + 1, name, sql) for _, name, sql in steps() if name == "folded_names_without_accents"])
+        check_searches()
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_start_of_an_id_finds_its_job_within_reach(kind, tmp_path):
+    with state_of(kind, tmp_path):
+        job_id = str(submit("letter.pdf", tenant="acme").job_id)
+        submit(f"{job_id}.pdf", tenant="other")
+        for length in (4, 7, 8, 9, 13, 35):
+            assert names_found(job_id[:length].upper(), Reach("acme")) == ["letter.pdf"]
+        assert names_found(job_id[:8], Reach("third")) == []
+        assert names_found(job_id[:3], Reach("acme")) == []
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_short_number_in_a_name_does_not_find_the_job_whose_id_starts_so(kind, tmp_path):
+    with state_of(kind, tmp_path):
+        digits = submit("letter.pdf").job_id.hex[:8]
+        submit(f"invoice-{digits}.pdf")
+        assert names_found(digits[:4]) == [f"invoice-{digits}.pdf"]
+        assert names_found(digits) == [f"invoice-{digits}.pdf", "letter.pdf"]
+
+
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("spell", [str, lambda one: one.hex], ids=["dashes", "digits"])
 def test_text_that_looks_like_an_id_finds_both_ids_and_names(kind, spell, tmp_path):
@@ -105,7 +148,7 @@ def test_text_that_looks_like_an_id_finds_both_ids_and_names(kind, spell, tmp_pa
 def test_deletion_blanks_the_folded_name(kind, tmp_path):
     with state_of(kind, tmp_path):
         job = submit("MÜLLER.pdf")
-        assert Document.get().folded_filename == "müller.pdf"
+        assert Document.get().folded_filename == "muller.pdf"
         cancel_job(job.job_id, initiator="t", now=START, instance="t", exchange=False)
         open_erasure(job.document_id, initiator="t", why="asked", now=START, instance="t", exchange=False)
         assert Document.get().folded_filename is None

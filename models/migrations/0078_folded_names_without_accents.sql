@@ -1,0 +1,1 @@
+-- A search now ignores accents and the kind of apostrophe, so `stored_names.py` folds the stored names again.
