@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from datetime import datetime
-from typing import Final
+from typing import Any, Final
 from uuid import UUID
 
 from peewee import Case, Value, chunked
@@ -11,11 +12,13 @@ from peewee import Case, Value, chunked
 from domain.reach import Reach
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.database import reading, transaction
-from models.outbox.deliveries import IS_FAILING, callback_deliveries, may_be_resent
+from models.outbox.deliveries import IS_FAILING, MIN_RESEND_INTERVAL, callback_deliveries, may_be_resent
 from models.outbox.job_webhooks import TARGET, urls_of
+from models.service_tables import Endpoint
 from models.tables import Delivery
 
 _IDS_PER_STATEMENT: Final = 500
+_MISSED: Final = "The endpoint was disabled, and has been enabled again."
 
 
 def count_backlog(reach: Reach) -> int:
@@ -48,14 +51,36 @@ def release_backlog(tenant: str, url: str, now: datetime, *, delivered_id: UUID 
         delivered_id: the delivery that showed that the receiver works, if it is not yet marked as delivered.
     """
     is_waiting = IS_FAILING & Delivery.release_at.is_null(False)
-    may_be_receivers = (Delivery.target == url) | Delivery.target.startswith(TARGET)
-    candidates = Delivery.select(Delivery.delivery_id, Delivery.target).where(
-        is_waiting, Delivery.tenant == tenant, may_be_receivers
-    )
     earliest = Case(None, [(Delivery.release_at > now, Delivery.release_at)], Value(now, Delivery.due_at.db_value))
     due_at = Case(None, [(Delivery.due_at > earliest, earliest)], Delivery.due_at)
     with transaction():
-        for rows in chunked(list(candidates), _IDS_PER_STATEMENT):
-            urls = urls_of([row.target for row in rows])
-            ids = [row.delivery_id for row in rows if urls[row.target] == url and row.delivery_id != delivered_id]
+        for found in _batches_to_receiver(tenant, url, is_waiting):
+            ids = [delivery_id for delivery_id in found if delivery_id != delivered_id]
             Delivery.update(due_at=due_at, release_at=None).where(Delivery.delivery_id.in_(ids), is_waiting).execute()
+
+
+def reopen_missed(endpoint: Endpoint, now: datetime) -> None:
+    """Send again what was given up since an endpoint began to fail, for another three days.
+
+    The deliveries join the backlog, so they are reported until they arrive. Those of deleted documents are left out.
+    """
+    is_missed = (Delivery.given_up_at >= endpoint.failing_since) & (Delivery.body != "")
+    # Dated back, so that a redelivery by hand is not refused as a repeat.
+    retried_at = now - 2 * MIN_RESEND_INTERVAL
+    reopen = Delivery.update(
+        due_at=now, retried_at=retried_at, release_at=None, given_up_at=None, tries=0, last_error=_MISSED
+    )
+    with transaction():
+        for ids in _batches_to_receiver(endpoint.tenant, endpoint.url, is_missed):
+            reopen.where(Delivery.delivery_id.in_(ids), is_missed).execute()
+
+
+def _batches_to_receiver(tenant: str, url: str, condition: Any) -> Iterator[list[UUID]]:
+    """Yield the ids of a receiver's deliveries that meet a condition, as callbacks or as LlamaCloud's webhooks."""
+    may_be_receivers = (Delivery.target == url) | Delivery.target.startswith(TARGET)
+    candidates = Delivery.select(Delivery.delivery_id, Delivery.target).where(
+        condition, Delivery.tenant == tenant, may_be_receivers
+    )
+    for rows in chunked(list(candidates), _IDS_PER_STATEMENT):
+        urls = urls_of([row.target for row in rows])
+        yield [row.delivery_id for row in rows if urls[row.target] == url]

@@ -11,7 +11,7 @@ from domain.errors import NotFound
 from domain.reach import Reach
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.database import reading, transaction
-from models.outbox.backlog import release_backlog
+from models.outbox.backlog import release_backlog, reopen_missed
 from models.outbox.receivers import shown_url
 from models.service_tables import Endpoint
 
@@ -37,10 +37,17 @@ def find_failing(tenant: str, url: str) -> Endpoint | None:
 
 
 def record_recovery(endpoint: Endpoint, delivered_id: UUID, now: datetime) -> None:
-    """Delete an endpoint's failure record after a successful delivery, and release its backlog."""
+    """Delete an endpoint's failure record after a successful delivery, and send what it has not received."""
     with transaction():
         if Endpoint.delete().where(Endpoint.endpoint_id == endpoint.endpoint_id).execute():
-            release_backlog(endpoint.tenant, endpoint.url, now, delivered_id=delivered_id)
+            _resume(endpoint, now, delivered_id=delivered_id)
+
+
+def _resume(endpoint: Endpoint, now: datetime, *, delivered_id: UUID | None = None) -> None:
+    release_backlog(endpoint.tenant, endpoint.url, now, delivered_id=delivered_id)
+    # Otherwise an event that a working receiver always refuses would come back with each success.
+    if endpoint.disabled_at is not None:
+        reopen_missed(endpoint, now)
 
 
 def record_failure(tenant: str, url: str, error: str, now: datetime) -> Endpoint | None:
@@ -83,7 +90,7 @@ def count_disabled(reach: Reach) -> int:
 
 
 def enable(target_id: UUID, reach: Reach, *, initiator: str, now: datetime) -> Endpoint:
-    """Enable an endpoint in reach, release its backlog, and return its deleted failure record.
+    """Enable an endpoint in reach, send what it has not received, and return its deleted failure record.
 
     Raises:
         NotFound: no failing endpoint has this id.
@@ -93,7 +100,7 @@ def enable(target_id: UUID, reach: Reach, *, initiator: str, now: datetime) -> E
         if found is None or not reach.covers(found.tenant, None):
             raise NotFound(f"No failing or disabled endpoint has the id {target_id}.")
         Endpoint.delete().where(Endpoint.endpoint_id == target_id).execute()
-        release_backlog(found.tenant, found.url, now)
+        _resume(found, now)
         record_change(ChangeKind.ENDPOINT_ENABLED, shown_url(found.tenant, found.url), initiator=initiator, now=now)
         return found
 

@@ -14,8 +14,11 @@ from domain.settings import Mode
 from gateway.dashboard.frame import NOTICES
 from models.admin.runtime_settings import configure_mode
 from models.admin.tokens import TokenScope, find_bearer
+from models.db.database import transaction
 from models.jobs.listing import JobFilter, list_jobs
+from models.outbox import endpoints
 from models.outbox.deliveries import mark_delivered
+from models.service_tables import Endpoint
 from models.tables import Delivery, Job
 from tests.browser.conftest import Visit
 from tests.browser.day import NOON, delivery, failed_job, failing_delivery, seed_activity
@@ -146,6 +149,30 @@ def test_failing_deliveries_are_shown_and_sent_now(visit, capture):
     page.goto(f"{visit.gateway.url}/dashboard")
     expect(page.locator("#receivers")).to_contain_text("1 event ")
     mark_delivered(second, NOON)
+    expect(page.locator("#receivers")).to_have_count(0, timeout=SOON_MS)
+
+
+@BOTH_WAYS
+def test_enabling_a_receiver_sends_what_it_missed_and_home_warns_until_that_arrives(visit, capture):
+    receiver = "https://app.acme.example/hooks/parsed"
+    missed = [delivery(create_job(NOON, tenant="acme"), receiver, error="HTTP 503") for _ in range(2)]
+    with transaction():
+        endpoints.record_failure("acme", receiver, "The endpoint returned HTTP 503.", NOON)
+        Endpoint.update(disabled_at=NOON).execute()
+    page = visit.log_in()
+    user = visit.driver(page)
+    user.press(page.get_by_role("link", name="View deliveries"))
+    expect(page.get_by_role("button", name="Enable")).to_be_visible()
+    capture(page, "disabled-receiver")
+    user.press(page.get_by_role("button", name="Enable"))
+    expect(page.locator("#backlog")).to_contain_text("2 events")
+    capture(page, "enabled-receiver")
+    assert [Delivery.get_by_id(one).due_at for one in missed] == [NOON, NOON]
+
+    page.goto(f"{visit.gateway.url}/dashboard")
+    expect(page.locator("#receivers")).to_contain_text("2 events")
+    for one in missed:
+        mark_delivered(one, NOON)
     expect(page.locator("#receivers")).to_have_count(0, timeout=SOON_MS)
 
 

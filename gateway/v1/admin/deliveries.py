@@ -250,7 +250,8 @@ class EndpointEnable(Resource):
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, endpoint_id: UUID) -> None:
         """Re-enable a receiver.
 
-        Resumes deliveries and returns the failure record that was cleared.
+        Resumes deliveries, sends the events that a disabled receiver has missed, and returns the failure record that
+        was cleared.
 
         Raises:
             NotFound: none fails that the token may see.

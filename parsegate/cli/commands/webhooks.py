@@ -178,14 +178,14 @@ def _print_endpoints(items: Sequence[Mapping[str, Any]]) -> None:
 @webhooks.command("enable")
 @click.argument("endpoint_id", type=click.UUID)
 def enable_endpoint(endpoint_id: object) -> None:
-    """Enable a disabled callback endpoint.
-
-    Use 'parsegate webhooks redeliver' to send the events that it missed.
+    """Enable a disabled callback endpoint, and send it the events that it missed.
 
     Example: parsegate webhooks enable 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
     """
     from parsegate.cli.tables import printable
 
     response = call_once("POST", f"/v1/endpoints/{endpoint_id}/enable")
-    status = "was already enabled." if response["disabled_at"] is None else "is enabled again."
+    status = "is enabled again. The events that it missed are queued for delivery."
+    if response["disabled_at"] is None:
+        status = "was already enabled."
     click.echo(printable(f"{response['url']} {status}"))

@@ -367,3 +367,47 @@ def test_failing_deliveries_are_listed_and_sent_now(world, receiver, tmp_path):
         assert listed("failed") == []
         assert gateway.client(TokenScope.READ, "u").post("/v1/deliveries/redeliver").status_code == 403
     assert reload(of_other_tenant).tries == 1
+
+
+@pytest.mark.parametrize("way", ["enable", "redeliver"])
+def test_a_disabled_endpoint_gets_the_events_that_it_missed_once_it_works(world, receiver, way):
+    earlier = create_delivery(world, receiver)
+    deliveries.mark_failed(earlier.delivery_id, "400", now=world.now() - timedelta(days=1), due_at=None)
+    missed = [failing_delivery(world, receiver)]
+    Endpoint.update(disabled_at=world.now()).execute()
+    missed.append(create_delivery(world, receiver))
+    erased = create_delivery(world, receiver)
+    of_other_tenant = create_delivery(world, receiver, "u")
+    deliveries.mark_failed(of_other_tenant.delivery_id, "400", now=world.now(), due_at=None)
+    pass_seconds(world, 5 * 24 * 3600)
+    Delivery.update(body="").where(Delivery.delivery_id == erased.delivery_id).execute()
+    assert count_backlog(Reach("t")) == 0
+
+    if way == "enable":
+        endpoints.enable(row_of(receiver).endpoint_id, Reach("t"), initiator="me", now=world.now())
+    else:
+        deliveries.resend(missed[0].delivery_id, initiator="me", now=world.now(), due_at=world.now())
+        notify(world.services, missed[0].delivery_id)
+    receiver.statuses[:] = [503, 503]
+    pass_seconds(world, 1)
+    assert count_backlog(Reach("t")) == (2 if way == "enable" else 1)
+    receiver.statuses.clear()
+    pass_seconds(world, 600)
+
+    assert [reload(one).delivered_at is not None for one in missed] == [True, True]
+    assert [reload(one).given_up_at is not None for one in (earlier, erased, of_other_tenant)] == [True] * 3
+
+
+def test_a_missed_event_can_still_be_redelivered_by_id_right_after_enabling(world, receiver):
+    delivery = failing_delivery(world, receiver)
+    deliveries.mark_failed(delivery.delivery_id, "503", now=world.now(), due_at=None)
+    Endpoint.update(disabled_at=world.now()).execute()
+    endpoints.enable(row_of(receiver).endpoint_id, Reach("t"), initiator="me", now=world.now())
+    assert deliveries.resend(delivery.delivery_id, initiator="me", now=world.now(), due_at=world.now())
+
+
+def test_a_given_up_event_stays_so_if_its_endpoint_was_never_disabled(world, receiver):
+    refused = failing_delivery(world, receiver)
+    deliveries.mark_failed(refused.delivery_id, "400", now=world.now(), due_at=None)
+    notify(world.services, create_delivery(world, receiver).delivery_id)
+    assert (row_of(receiver), reload(refused).due_at) == (None, None)
