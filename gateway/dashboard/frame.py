@@ -77,6 +77,7 @@ NOTICES: Final[Mapping[str, str]] = {
     "retried": "Document resubmitted. This is its new job.",
     "already_retried": "The job was already retried, so nothing was submitted. This is the document's latest job.",
     "deleted": "Document deleted.",
+    "deleted_with_files": "Document and uploaded files deleted.",
     "ordered": "Document submitted.",
     "mode": "Mode changed for all processes.",
     "limits": "Limit updated for all processes.",
@@ -90,7 +91,7 @@ NOTICES: Final[Mapping[str, str]] = {
     "token_revoked": "Token revoked.",
     "resent": "Event queued for delivery.",
     "resent_all": "The failing events are queued for delivery.",
-    "enabled": "Receiver enabled. Resend the events that it missed.",
+    "enabled": "Receiver enabled. The events that it missed are queued for delivery.",
 }
 """Confirmation messages, keyed by the `done` query parameter."""
 WARNINGS: Final = frozenset({"already_ended", "already_retried", "budget_unused"})

@@ -41,9 +41,14 @@ def changeable_job(job_id: UUID, bearer: Bearer) -> Job:
     return job
 
 
+def may_change(user_id: UUID | None, bearer: Bearer) -> bool:
+    """False if the token is bound to a different user."""
+    return bearer.user_id in (None, user_id)
+
+
 def check_user(user_id: UUID | None, bearer: Bearer) -> None:
     """Raise a 403 `Problem` if the token is bound to a different user."""
-    if bearer.user_id not in (None, user_id):
+    if not may_change(user_id, bearer):
         raise Problem(
             403, "foreign_user", "This token is bound to a user. It can read other users' data, but not change it."
         )

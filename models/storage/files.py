@@ -16,7 +16,7 @@ from models.db.database import reading, server_now, transaction
 from models.service_tables import Setting
 from models.storage.purge import needs_purging, next_rewrite, purge
 from models.storage.usage import enforce_quota
-from models.tables import UploadFile
+from models.tables import Job, UploadFile
 
 SORT_KEYS: Final = ("created_at", "name", "id")
 _REQUESTED_REWRITE: Final = "rewrite_for_deleted_files"
@@ -51,11 +51,12 @@ def get_file(file_id: UUID | None, reach: Reach) -> UploadFile:
     return found
 
 
-def find_file_ids(sha256: str | None, reach: Reach) -> Sequence[UUID]:
-    """Return the ids of the files with this content, oldest first. `reach` must name a tenant."""
-    query = UploadFile.select(UploadFile.file_id).where(UploadFile.sha256 == sha256, *_conditions(FileFilter(reach)))
+def find_files_of(job: Job, reach: Reach) -> Sequence[UploadFile]:
+    """Return the files in reach and in a job's tenant that have the content of its document, oldest first."""
+    in_reach = _conditions(FileFilter(reach.narrowed_to(job.tenant)))
+    query = UploadFile.select().where(UploadFile.sha256 == job.document.content_sha256, *in_reach)
     with reading():
-        return list(query.order_by(UploadFile.created_at).scalars())
+        return list(query.order_by(UploadFile.created_at, UploadFile.file_id))
 
 
 def delete_file(file: UploadFile, *, has_expired: bool = False) -> None:

@@ -1,5 +1,5 @@
 "use strict";
-// Makes "Back to jobs" lead to the list as it was left, also after paging through a result or acting on the job.
+// Makes "Back to jobs" and a deletion lead to the list as it was left, also after paging or acting on the job.
 (() => {
   const KEY = "job-list-query";
   const list = document.currentScript.dataset.list;
@@ -13,19 +13,21 @@
     else if (isList(referrer)) sessionStorage.setItem(KEY, referrer.search);
   }
 
-  function updateLink() {
+  function updateLinks() {
     const query = new URLSearchParams(sessionStorage.getItem(KEY) ?? "");
     query.delete("done"); // The confirmation was shown already.
     const link = document.getElementById("back-to-jobs");
     if (link) link.search = query;
+    const form = document.getElementById("delete");
+    if (form) form.action = new URL(`?${query}`, form.action);
   }
 
   function update() {
     remember();
-    updateLink();
+    updateLinks();
   }
 
   update();
   addEventListener("pageshow", update);
-  document.addEventListener("htmx:after:swap", updateLink);
+  document.addEventListener("htmx:after:swap", updateLinks);
 })();

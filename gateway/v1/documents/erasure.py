@@ -22,7 +22,7 @@ from gateway.resource import Resource, Service, operation, requires
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, TokenScope
 from models.storage.erasures import get_erasure, list_removals, open_erasure, remaining_at_provider, remove_stored
-from models.storage.files import find_file_ids
+from models.storage.files import find_files_of
 from models.tables import Erasure, Job
 
 PENDING_AT_PROVIDER: Final = "Deletion at the provider is pending."
@@ -75,7 +75,7 @@ class ErasureResponse(ResponseModel):
                 )
                 for item in list_removals(job.document_id)
             ],
-            uploaded_file_ids=list(find_file_ids(job.document.content_sha256, bearer.reach.narrowed_to(job.tenant))),
+            uploaded_file_ids=[file.file_id for file in find_files_of(job, bearer.reach)],
         )
 
 

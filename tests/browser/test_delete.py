@@ -1,0 +1,53 @@
+"""Deleting a document in a real browser."""
+
+import pytest
+from playwright.sync_api import expect
+
+from models.admin.tokens import TokenScope
+from models.tables import UploadFile
+from tests.browser.day import LONG_NAME, NOON
+from tests.support.browser_cases import BOTH_WAYS
+from tests.support.money import create_job
+
+pytestmark = pytest.mark.usefixtures("empty")
+
+
+def open_delete_page(page, name):
+    page.get_by_role("link", name=name).click()
+    link = page.get_by_role("link", name="Delete document", include_hidden=True)
+    page.locator("details", has=link).evaluate("details => details.open = true")
+    link.click()
+    page.wait_for_url("**/delete")
+
+
+@BOTH_WAYS
+def test_the_sdks_files_are_named_and_deleted_on_request(visit, capture):
+    app, content = visit.gateway.client(TokenScope.SUBMIT), b"The salaries of 2026."
+    app.post("/v1/documents", files={"file": ("salaries.txt", content)}).raise_for_status()
+    for name in ("salaries (1).txt", LONG_NAME):
+        app.post("/api/v1/beta/files", files={"file": (name, content)}, data={"purpose": "parse"}).raise_for_status()
+    page = visit.log_in()
+    user = visit.driver(page)
+    page.goto(f"{visit.gateway.url}/dashboard/jobs")
+    open_delete_page(page, "salaries.txt")
+    expect(page.locator("#uploaded-files .file")).to_have_count(2)
+    expect(page.locator("#uploaded-files")).to_contain_text(LONG_NAME)
+    capture(page, "delete-with-files")
+
+    user.tick(page.get_by_label("Also delete 2 uploaded files"))
+    user.press(page.get_by_role("button", name="Delete document"))
+
+    expect(page.locator(".notice")).to_contain_text("uploaded files deleted")
+    assert UploadFile.select().count() == 0
+
+
+def test_deleting_from_a_filtered_list_returns_to_it(visit):
+    for name in ("a&b 1.pdf", "a&b 2.pdf", "other.pdf"):
+        create_job(NOON, filename=name, tenant="acme")
+    page = visit.log_in()
+    page.goto(f"{visit.gateway.url}/dashboard/jobs?q=a%26b&tenant=acme")
+    for name, left in (("a&b 1.pdf", ["a&b 2.pdf"]), ("a&b 2.pdf", [])):
+        open_delete_page(page, name)
+        page.get_by_role("button", name="Delete document").click()
+        expect(page).to_have_url(f"{visit.gateway.url}/dashboard/jobs?q=a%26b&tenant=acme&done=deleted")
+        expect(page.locator(".jobs tbody .file")).to_have_text(left)
