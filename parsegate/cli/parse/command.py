@@ -95,13 +95,12 @@ def parse(
 
     PATH is a file, a folder, a quoted pattern such as 'scans/**/*.pdf', a URL, or - for standard input. Run the same
     command again to resume, or to parse only what has changed. If no server is configured or running, one runs until
-    the command ends. The exit status is 1 if a document failed or is waiting for budget or credits.
+    the command ends. The exit status is 1 if a document failed, lacks pages or is waiting for budget or credits.
 
     A choice of local mode is remembered: later runs upload those files only with --upload-local or --mode real. With
     --tag local-only, no run uploads them. Ctrl-C cancels the jobs that are not sent yet.
 
-    Without -o, one document's result goes to standard output and everything else to standard error. The exit status
-    is then also 1 if the result lacks pages.
+    Without -o, one document's result goes to standard output and everything else to standard error.
 
     Example: parsegate parse contracts -o parsed
     """
@@ -282,7 +281,7 @@ class _Steps:
         if not self.dry_run or not self.local_only.has_tag:
             self.local_only.summarize(server)
         if self.report.is_printed:
-            print_result(self.inputs[0], self.formats[0], self.manifest, server.client, self.report)
+            print_result(self.inputs[0], self.formats[0], self.manifest, self.report)
 
     def _find_local_inputs(self, server: Server) -> LocalInputs:
         on_server = self.local_only.ask_server(server)

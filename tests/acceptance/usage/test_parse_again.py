@@ -63,7 +63,7 @@ def test_a_truncated_result_warns_and_a_later_run_delivers_the_rest(site, is_pai
     long_text()
     user = User(site, 5)
     user.set_budget_only_today(5)
-    assert "truncated" in user.parse()
+    assert "truncated" in user.parse(status=1)
     as_released()
     if is_paid_meanwhile:
         user.set_budget(100)
@@ -71,7 +71,7 @@ def test_a_truncated_result_warns_and_a_later_run_delivers_the_rest(site, is_pai
         until(lambda: user.jobs()[0]["state"] == "completed", 60)
     else:
         assert "missing pages" in user.parse("--dry-run")
-        output = user.parse()
+        output = user.parse(status=1)
         assert ("truncated" in output, "unchanged" in output) == (True, False)
         assert "The end" not in Path("out/a.md").read_text()
         user.set_budget(100)
@@ -85,10 +85,10 @@ def test_a_truncated_result_that_the_server_has_deleted_is_not_paid_for_again(si
     long_text()
     user = User(site, 5)
     user.set_budget_only_today(5)
-    user.parse()
+    user.parse(status=1)
     site.http.delete(f"/v1/documents/{user.jobs()[0]['job_id']}").raise_for_status()
     user.set_budget(100)
-    assert ("truncated" in user.parse(), user.jobs()) == (True, [])
+    assert ("truncated" in user.parse(status=1), user.jobs()) == (True, [])
 
 
 def test_a_document_that_is_longer_than_estimated_waits_and_a_later_run_delivers_it_whole(site):

@@ -25,10 +25,10 @@ def content(site, history, tmp_path):
     return content
 
 
-def run_for_free(site, *arguments):
+def run_for_free(site, *arguments, status=0):
     before = len(site.provider_jobs())
     outcome = site.run(*arguments)
-    assert (outcome.status, outcome.price, outcome.cost) == (0, 0, 0), outcome.output
+    assert (outcome.status, outcome.price, outcome.cost) == (status, 0, 0), outcome.output
     assert len(site.provider_jobs()) == before
     return outcome.output
 
@@ -71,7 +71,7 @@ def test_a_retry_is_not_advised_for_a_truncated_result_of_its_source(site, tmp_p
     parse = ("parse", "in/a.doc", "-o", "out")
     with priced_as_ordinary_text(), site.budget_only_today(6):
         first = site.run(*parse).output
-    second = run_for_free(site, *parse)
+    second = run_for_free(site, *parse, status=1)
 
     for output in (first, second):
         assert "Instead of a retry" in output

@@ -78,7 +78,7 @@ def test_failed_pages_of_a_local_job_are_read_again_on_request(site, request_opt
     command = (*PARSE, *request_option)
     with killed_on(2):
         site.run(*command)
-        assert site.run(*command, RETRY).status == 0
+        assert site.run(*command, RETRY).status == 1
     jobs = len(site.jobs())
     site.run(*command)
     dry_run = site.run(*command, RETRY, "--dry-run")
@@ -94,13 +94,27 @@ def test_a_routed_pdf_keeps_its_prose_and_its_failed_page_is_read_again_on_reque
     Path("in/a.pdf").write_bytes(mixed_pdf("pF"))
     command = (*PARSE, *request_option, "--routing", "auto")
     with killed_on(2):
-        assert site.run(*command).status == 0
-        assert site.run(*command, RETRY).status == 0
+        assert site.run(*command).status == 1
+        assert site.run(*command, RETRY).status == 1
     assert written()["failed_pages"] == [2]
 
     assert site.run(*command, RETRY).status == 0
 
     assert (written()["warnings"], len(written()["pages"]), was_uploaded(site)) == ([], 2, False)
+
+
+def test_a_result_that_lacks_a_page_fails_every_run_and_is_indexed_while_pruning_goes_on(site):
+    def run():
+        outcome = site.run(*PARSE, *LOCAL, "--prune", "--json")
+        return outcome.status, [(line["status"], line["provenance"], line["missing_pages"]) for line in outcome.lines]
+
+    assert run() == (0, [("new", "mock", [])])
+    Path("in/a.pdf").unlink()
+    Path("in/b.pdf").write_bytes(mixed_pdf("ppp", uuid4().hex))
+    with killed_on(2):
+        assert run() == (1, [("new", "mock", [2]), ("pruned", "mock", [])])
+    site.delete(site.jobs())
+    assert run() == (1, [("unchanged", "mock", [2])])
 
 
 def test_failed_pages_of_a_keyless_result_are_retried_locally_after_a_key_was_added(site):

@@ -20,10 +20,10 @@ def export(site, history, tmp_path):
     Path("in/a.doc").write_bytes(wiki_export(f"{WORDS} {tmp_path.name}"))
 
 
-def run_for_free(site, *arguments):
+def run_for_free(site, *arguments, status=0):
     before = len(site.provider_jobs())
     outcome = site.run(*arguments)
-    assert (outcome.status, outcome.price, outcome.cost) == (0, 0, 0), outcome.output
+    assert (outcome.status, outcome.price, outcome.cost) == (status, 0, 0), outcome.output
     assert len(site.provider_jobs()) == before
     return outcome.output
 
@@ -55,7 +55,7 @@ def test_the_warning_of_its_picture_causes_no_further_job(site, tmp_path, flags)
 def test_the_rest_of_its_source_is_not_bought(site, flags):
     result = leave_truncated_result(site)
     dry_run = run_for_free(site, *PARSE, "--dry-run", *flags)
-    output = run_for_free(site, *PARSE, *flags)
+    output = run_for_free(site, *PARSE, *flags, status=1)
 
     assert Path("out/a.md").read_text() == result
     assert "new output folder" in dry_run
@@ -80,7 +80,13 @@ def test_the_mode_real_buys_the_rest(site):
 def test_the_rest_of_an_ordinary_text_is_bought(site):
     Path("in/a.doc").rename("in/a.txt")
     leave_truncated_result(site)
-    assert site.run(*PARSE).cost > 0
+    with site.budget(0):
+        waiting = site.run(*PARSE, "--json")
+    assert (waiting.status, waiting.lines[0]["missing_pages"]) == (1, [3])
+
+    whole = site.run(*PARSE, "--json")
+    assert (whole.status, whole.lines[0]["missing_pages"], whole.lines[0]["provenance"]) == (0, [], "real")
+    assert whole.cost > 0
 
 
 def test_a_waiting_retry_of_an_earlier_run_is_withdrawn(site):
@@ -88,9 +94,9 @@ def test_a_waiting_retry_of_an_earlier_run_is_withdrawn(site):
     with site.budget(0):
         site.run(*PARSE, "--mode", "real")
         assert site.jobs()[0]["state"] == "deferred"
-        run_for_free(site, *PARSE)
+        run_for_free(site, *PARSE, status=1)
         assert site.jobs()[0]["state"] == "cancelled"
-    run_for_free(site, *PARSE)
+    run_for_free(site, *PARSE, status=1)
 
 
 def test_a_waiting_retry_that_a_person_asked_for_goes_on(site):

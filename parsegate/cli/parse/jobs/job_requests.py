@@ -291,7 +291,8 @@ class Jobs:
     def _save_state(self, entry: Entry, job: Job) -> None:
         if entry.job_id != job.job_id:
             entry.outputs = {}
-            entry.rest_job_id = None
+            entry.rest_job_id = entry.provenance = None
+            entry.missing_pages = []
         entry.job_id = job.job_id
         entry.document_id = job.document_id
         entry.state = job.state
@@ -316,6 +317,9 @@ class Jobs:
         task.renewal_warning = OUTDATED_WARNING if job.is_outdated else None
         entry.parsed_pages = job.parsed_pages or 0
         entry.is_all_local = job.is_all_local
+        entry.provenance = job.provenance
+        entry.local_kind = job.local_kind
+        entry.missing_pages = job.missing_pages
         if task.fingerprints.is_same_work(entry):
             entry.result_fingerprint = task.fingerprints.of_result(entry, job)
             entry.selection = task.fingerprints.selection

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from domain.job.duplicates import effective_options, work_key
 from domain.job.page_sets import PageSet
-from domain.job.states import JobState
+from domain.job.states import JobState, Provenance
 from domain.job.submission import extension
 from domain.money.pricing import DEFAULT_TIER
 from domain.settings import Routing
@@ -81,6 +81,15 @@ class Fingerprints:
         is_limited = self._limit is not None and job.parsed_pages >= self._limit
         options = self._options if is_limited else _without_limit(self._options)
         return self._hash(entry.submitted_name, options, Routing.AUTO if job.local_pages else None)
+
+    def provenance_of(self, entry: Entry) -> Provenance:
+        """What the record says of a result of this request from an earlier release. Cached pages count as real."""
+        if entry.origin == Origin.LOCAL_PARSER or entry.has_local_kind:
+            has_paid_pages = entry.parsed_pages > 0 and not entry.is_all_local
+            return Provenance.MIXED if has_paid_pages else Provenance.STAND_IN
+        if entry.is_all_local:
+            return Provenance.ROUTED
+        return Provenance.MIXED if self._has_routed_pages(entry) else Provenance.REAL
 
     def _has_routed_pages(self, entry: Entry) -> bool:
         """Whether the record shows that. Earlier releases left a routing setting out of a request's fingerprint."""

@@ -166,10 +166,19 @@ class Planner:
             origin = Origin.LOCAL_PARSER if task.stays_local else self._server.origin
             if not _is_current(entry, fingerprints, origin):
                 self._start_over(task, origin)
+            self._add_provenance(task)
             if item not in local.may_be_bought and self._is_up_to_date(task.entry, origin):
                 self._report.unchanged(item.shown, task.entry)
             else:
                 yield task
+
+    def _add_provenance(self, task: Task) -> None:
+        """Complete the entry of an earlier release's result. Its server may no longer have the job."""
+        entry = task.entry
+        if entry.state == JobState.COMPLETED and entry.provenance is None:
+            entry.provenance = task.fingerprints.provenance_of(entry)
+            if entry.outputs:
+                self._manifest.save(entry)
 
     def _withholds(self, item: Input) -> bool:
         """Whether a run with the provider does not send this file. Encoded text has rules of its own."""

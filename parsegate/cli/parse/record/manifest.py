@@ -18,11 +18,10 @@ from typing import Any, Final
 from uuid import uuid4
 
 from domain.errors import StoreUnavailable
-from domain.job.encoded_text import ENCODED_TEXT_WARNING
+from domain.job.documents import LONG_SHEET, NON_DOCUMENT
 from domain.job.local_version import FIRST_LOCAL_VERSION
-from domain.job.long_sheets import LONG_SHEET_WARNINGS
-from domain.job.non_documents import NON_DOCUMENT_WARNING
-from domain.job.states import FINAL, JobState
+from domain.job.states import FINAL, JobState, Provenance
+from parsegate.cli.parse.record.earlier_entries import with_current_fields
 from parsegate.cli.parse.record.input_places import InputPlaces
 from parsegate.cli.parse.record.remembered_files import RememberedFiles
 from parsegate.cli.parse.record.unreported_changes import UnreportedChanges
@@ -32,7 +31,7 @@ STATE_FOLDER: Final = ".parsegate"
 KEPT_FOLDER: Final = f"{STATE_FOLDER}/kept"
 """Has the paid results that a run is about to replace. Each is an entry whose source starts with `KEPT_SOURCE`."""
 KEPT_SOURCE: Final = "kept:"
-VERSION: Final = 4
+VERSION: Final = 5
 """An earlier release refuses a record with a higher version than its own."""
 _SCHEMA: Final = """
     PRAGMA journal_mode = WAL;
@@ -87,6 +86,9 @@ class Entry:
         selection: the pages that the job was asked for. Earlier releases did not say.
         is_all_local: none of the result's pages came from the provider, although `origin` may name it.
         is_local_only: the job has the tag, or needs none because the server has deleted it.
+        provenance: of the result. Earlier releases did not say.
+        local_kind: a key of `LOCAL_KINDS`, if the result is local because of what the file is.
+        missing_pages: those that failed or are cut off. None if there are some, but their numbers were not recorded.
     """
 
     name: str
@@ -111,10 +113,20 @@ class Entry:
     selection: str | None = None
     is_all_local: bool = False
     is_local_only: bool = False
+    provenance: Provenance | None = None
+    local_kind: str | None = None
+    missing_pages: list[int] | None = field(default_factory=list)
 
     def __post_init__(self) -> None:
+        # The record stores their values.
         if self.state is not None:
-            self.state = JobState(self.state)  # The record stores its value.
+            self.state = JobState(self.state)
+        if self.provenance is not None:
+            self.provenance = Provenance(self.provenance)
+
+    @classmethod
+    def from_json(cls, text: str) -> Entry:
+        return cls(**with_current_fields(json.loads(text)))
 
     @property
     def content(self) -> str:
@@ -150,24 +162,23 @@ class Entry:
         return self.state == JobState.COMPLETED and bool(self.warnings) and not self.has_local_kind
 
     @property
-    def is_encoded_text(self) -> bool:
-        """Whether the result is local because the provider does not read the file."""
-        return ENCODED_TEXT_WARNING in self.warnings
+    def lacks_pages(self) -> bool:
+        return self.missing_pages != []
 
     @property
     def is_non_document(self) -> bool:
         """Whether the result is local because the file is not a document."""
-        return NON_DOCUMENT_WARNING in self.warnings
+        return self.local_kind == NON_DOCUMENT
 
     @property
     def has_long_sheet(self) -> bool:
         """Whether the result is local because the provider would cut a sheet."""
-        return not LONG_SHEET_WARNINGS.isdisjoint(self.warnings)
+        return self.local_kind == LONG_SHEET
 
     @property
     def has_local_kind(self) -> bool:
         """Whether the result is local because of what the file is. Nothing will add to it."""
-        return self.is_encoded_text or self.is_non_document or self.has_long_sheet
+        return self.local_kind is not None
 
     def may_be_outdated(self, server_version: int) -> bool:
         """Whether there is a result that no run has found current for the server's version of the local parser."""
@@ -180,6 +191,8 @@ class Entry:
         self.result_fingerprint = self.filename = ""
         self.selection = None
         self.is_all_local = self.is_local_only = False
+        self.provenance = self.local_kind = None
+        self.missing_pages = []
 
     def with_job_of(self, other: Entry) -> Entry:
         """Return this input's entry for another entry's job. Nothing of that job is written yet."""
@@ -274,7 +287,7 @@ class Manifest:
 
     def requests(self) -> dict[str, Entry]:
         """Return the requests whose jobs may be unfinished, each with its input's entry at that time."""
-        return {request_id: Entry(**json.loads(text)) for request_id, text in self._run("SELECT * FROM requests")}
+        return {request_id: Entry.from_json(text) for request_id, text in self._run("SELECT * FROM requests")}
 
     def was_copied_with(self, old_source: str, source: str) -> bool:
         """Whether an input was copied from `old_source` along with this folder, whose original is still beside that."""
@@ -334,7 +347,7 @@ class Manifest:
 
     def _entries(self, condition: str, *values: object) -> Iterator[Entry]:
         rows = self._run(f"SELECT entry FROM entries WHERE {condition}", *values)  # noqa: S608 - values are bound
-        return (Entry(**json.loads(text)) for (text,) in rows)
+        return (Entry.from_json(text) for (text,) in rows)
 
     def _run(self, statement: str, *values: object) -> list[Any]:
         with self._lock, _reporting_errors(self.folder):

@@ -21,17 +21,21 @@ from parsegate.cli.parse.results.pruning import Leftover
 
 Status = Literal["new", "changed", "unchanged", "failed", "deferred", "stale", "pruned"]
 REFUSED: Final = "A run would refuse it, to avoid paying twice or losing a paid result."
+NOT_FETCHED: Final = "The URL was not fetched again, so its content may have changed. A new output folder fetches it."
 
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """What became of one file. Paths are within the output folder, and `cost` is this run's, in millicredits."""
+    """What became of one file. Paths are within the output folder, and `cost` is this run's, in millicredits.
+
+    `entry` has the job, if there is one.
+    """
 
     source: str
     status: Status
     outputs: Sequence[str] = ()
     removed: Sequence[str] = ()
-    job_id: str | None = None
+    entry: Entry | None = None
     cost: int = 0
     warnings: Sequence[str] = ()
     message: str | None = None
@@ -63,12 +67,15 @@ class JsonLines:
 
     def print(self, inputs: Sequence[Input], leftovers: Sequence[Leftover], usd_per_credit: Decimal) -> None:
         for line in self._lines(inputs, leftovers):
+            entry = line.entry or Entry("", line.source, "")
             fields = {
                 "source": line.source,
                 "status": line.status,
                 "outputs": [self._report.output_path(path) for path in line.outputs],
                 "removed": [self._report.output_path(path) for path in line.removed],
-                "job_id": line.job_id,
+                "job_id": entry.job_id,
+                "provenance": entry.provenance,
+                "missing_pages": entry.missing_pages,
                 "credits": float(to_credits(line.cost)),
                 "cost_usd": float(to_usd(line.cost, usd_per_credit)),
                 "warnings": list(line.warnings),
@@ -103,7 +110,7 @@ class JsonLines:
             problem = None  # URLs that differ only in their query are shown alike.
         job_id = entry.rest_job_id or entry.job_id
         cost = self._costs.pop(job_id or "", 0)
-        line = Line(item.shown, "unchanged", self._outputs(entry), (), entry.job_id, cost, entry.warnings)
+        line = Line(item.shown, "unchanged", self._outputs(entry), (), entry, cost, entry.warnings)
         changes = list(self._take_change(item.shown, entry))
         if problem is not None:
             yield from changes
@@ -112,6 +119,8 @@ class JsonLines:
             yield _predict(line, self._decisions[task])
         elif changes:
             yield replace(changes[0], cost=cost)
+        elif item.is_url:
+            yield replace(line, message=NOT_FETCHED)
         else:
             yield line
 
@@ -120,11 +129,11 @@ class JsonLines:
         source = leftover.stale.shown
         if leftover.removed and not self._dry_run:
             removed = _formats_first(entry, self._missing(self._changes.pop(entry.name).paths))
-            yield Line(source, "pruned", removed, removed, entry.job_id, warnings=leftover.warnings)
+            yield Line(source, "pruned", removed, removed, entry, warnings=leftover.warnings)
             return
         yield from self._take_change(source, entry)
         outputs = _formats_first(entry, self._existing(self._manifest.files(entry.name)))
-        yield Line(source, "stale", outputs, job_id=entry.job_id, warnings=leftover.warnings)
+        yield Line(source, "stale", outputs, entry=entry, warnings=leftover.warnings)
 
     def _take_change(self, source: str, entry: Entry) -> Iterator[Line]:
         """Yield the line for an entry's unreported change, if it has one."""
@@ -135,9 +144,9 @@ class JsonLines:
         outputs = self._outputs(entry)
         if outputs:
             status: Status = "new" if change.is_new else "changed"
-            yield Line(source, status, outputs, removed, entry.job_id, warnings=entry.warnings)
+            yield Line(source, status, outputs, removed, entry, warnings=entry.warnings)
         elif removed:
-            yield Line(source, "pruned", removed, removed, entry.job_id)
+            yield Line(source, "pruned", removed, removed, entry)
 
     def _outputs(self, entry: Entry) -> list[str]:
         """The files of the entry's job, or else those of the result that it has not replaced yet."""

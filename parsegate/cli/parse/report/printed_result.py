@@ -18,7 +18,6 @@ import click
 from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.parse.record.manifest import Manifest
 from parsegate.cli.parse.report.progress import Report
-from parsegate_client import Client
 
 
 @contextlib.contextmanager
@@ -37,17 +36,16 @@ def check_single(number: int, things: str) -> None:
         raise click.UsageError(f"Only one result can go to standard output. Add -o DIR for {number:,} {things}.")
 
 
-def print_result(item: Input, kind: str, manifest: Manifest, client: Client, report: Report) -> None:
+def print_result(item: Input, kind: str, manifest: Manifest, report: Report) -> None:
     """Print the input's result, if it has one. A result that lacks pages is also reported as a failure."""
     entry = manifest.by_source(item.source)
     if entry is None or kind not in entry.outputs:
         return
-    job = client.request("GET", f"/v1/documents/{entry.job_id}").json()
     with (manifest.folder / entry.outputs[kind][0]).open("rb") as file:
         shutil.copyfileobj(file, sys.stdout.buffer)
         file.seek(max(os.fstat(file.fileno()).st_size - 1, 0))
         if file.read() != b"\n":
             sys.stdout.buffer.write(b"\n")
     sys.stdout.buffer.flush()
-    if job["truncated"] or job["failed_pages"]:
+    if entry.lacks_pages:
         report.failed(item.shown, f"The printed result is incomplete. See the warnings above (job {entry.job_id}).")

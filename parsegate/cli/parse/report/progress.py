@@ -16,6 +16,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from domain.errors import ADD_CREDITS
+from domain.job.documents import ENCODED_TEXT, LONG_SHEET, NON_DOCUMENT
 from domain.job.encoded_text import ENCODED_TEXT_WARNING, WHY_NOT_UPLOADED
 from domain.job.long_sheets import LONG_SHEET_WARNINGS, WHY_NOT_BOUGHT
 from domain.job.non_documents import NON_DOCUMENT_WARNING, WHAT_IS_NO_DOCUMENT
@@ -37,12 +38,12 @@ TRUNCATED_SOURCE_WARNING: Final = (
 _WARNINGS_IN_SUMMARY: Final = frozenset({ENCODED_TEXT_WARNING, NON_DOCUMENT_WARNING, *LONG_SHEET_WARNINGS})
 """The summary gives these reasons once for all such files."""
 _WHY_LOCAL: Final = {
-    "encoded_text": f"{WHY_NOT_UPLOADED}.",
-    "non_document": (
+    ENCODED_TEXT: f"{WHY_NOT_UPLOADED}.",
+    NON_DOCUMENT: (
         f"{WHAT_IS_NO_DOCUMENT} is not uploaded. "
         "To send such a file to LlamaParse, name it as the only input, with --mode real."
     ),
-    "long_sheet": f"{WHY_NOT_BOUGHT}. To send such a file anyway, name it as the only input, with --mode real.",
+    LONG_SHEET: f"{WHY_NOT_BOUGHT}. To send such a file anyway, name it as the only input, with --mode real.",
 }
 _STAND_INS: Final[Mapping[int, str]] = {
     Origin.LOCAL_PARSER: "the local parser",
@@ -102,8 +103,9 @@ class Report:
 
     @property
     def is_success(self) -> bool:
-        """Whether every input has its result, and the protection and the pruning that were asked for."""
-        return not any(self._counts[outcome] for outcome in ("failed", "deferred", "unprotected", "not_pruned"))
+        """Whether every input has its whole result, and the protection and the pruning that were asked for."""
+        problems = ("failed", "deferred", "lacks_pages", "unprotected", "not_pruned")
+        return not any(self._counts[problem] for problem in problems)
 
     @property
     def could_not_prune(self) -> bool:
@@ -165,7 +167,7 @@ class Report:
 
     def unchanged(self, name: str, entry: Entry, *, why: str = "") -> None:
         """Report an input that keeps its result. `why` is the reason that its missing pages were not added."""
-        self._has_result("incomplete" if entry.remaining_pages else "unchanged", name, entry)
+        self._has_result("incomplete" if entry.lacks_pages else "unchanged", name, entry)
         if why:
             self.note(f"warning   {name}: The missing pages are not parsed yet. {why}")
 
@@ -234,6 +236,10 @@ class Report:
         raise_it = "PARSEGATE_DAILY_BUDGET_USD" if is_server_temporary else "'parsegate budget set'"
         if self._counts["warned"]:
             self.note(f"See the warnings above for {count(self._counts['warned'], 'result')}.")
+        if self._counts["lacks_pages"]:
+            self.note(
+                f"Pages are missing from {count(self._counts['lacks_pages'], 'result')}, so the exit status is 1."
+            )
         if self._counts["ocr_pages"]:
             self.note(
                 f"OCR read {count(self._counts['ocr_pages'], 'page')}. That text is not verified, so check numbers "
@@ -272,15 +278,12 @@ class Report:
         for warning in warnings:
             self.note(f"warning   {name}: {warning}")
         self._counts["warned"] += bool(warnings)
+        self._counts["lacks_pages"] += entry.lacks_pages
         if TRUNCATED_SOURCE_WARNING not in warnings:
             self._counts["truncated"] += bool(entry.remaining_pages)
         is_routed_locally = entry.is_all_local and entry.origin != Origin.LOCAL_PARSER
-        if entry.is_encoded_text:
-            self._counts["encoded_text"] += 1
-        elif entry.is_non_document:
-            self._counts["non_document"] += 1
-        elif entry.has_long_sheet:
-            self._counts["long_sheet"] += 1
+        if entry.local_kind is not None:
+            self._counts[entry.local_kind] += 1
         elif self._is_kept_local(name, entry):
             self._counts["kept_local"] += 1
         elif name not in self._local_only and not is_routed_locally and (parser := _STAND_INS.get(entry.origin)):

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple, Self
 
 import parsegate_client
 from domain.job.callers import Caller
+from domain.job.documents import ENCODED_TEXT, LONG_SHEET, NON_DOCUMENT
 from domain.job.fallback import has_mock_pages
 from domain.job.local_only import has_local_only_tag
 from domain.job.page_sets import PageSet
@@ -99,9 +100,26 @@ class Job(parsegate_client.Job):
         return self.state == JobState.COMPLETED
 
     @property
+    def local_kind(self) -> str | None:
+        """A key of `LOCAL_KINDS`, if it is parsed locally because of what its file is."""
+        if self.is_encoded_text:
+            return ENCODED_TEXT
+        if self.is_non_document:
+            return NON_DOCUMENT
+        return LONG_SHEET if self.has_long_sheet else None
+
+    @property
     def has_local_kind(self) -> bool:
-        """Whether it is parsed locally because of what its file is."""
-        return self.is_encoded_text or self.is_non_document or self.has_long_sheet
+        return self.local_kind is not None
+
+    @property
+    def missing_pages(self) -> list[int]:
+        """The pages that failed or are cut off. If the length is unknown, the first cut page stands for the rest."""
+        missing = PageSet.of(self.failed_pages)
+        if self.truncated:
+            rest = PageSet.parse(self.remaining_pages) or PageSet.of([(self.parsed_pages or 0) + 1])
+            missing |= rest.first(1) if self.pages_guessed else rest
+        return list(missing)
 
     @property
     def has_fallback_pages(self) -> bool:

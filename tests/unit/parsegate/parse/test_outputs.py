@@ -1,5 +1,6 @@
 """A new result replaces the files of the earlier one, but never a file that the user edited."""
 
+import json
 from contextlib import nullcontext
 from dataclasses import replace
 from types import SimpleNamespace
@@ -82,3 +83,33 @@ def test_the_output_folder_of_a_newer_release_is_refused(tmp_path, monkeypatch):
             pass
     with pytest.raises(StoreUnavailable, match="newer"), open_manifest(tmp_path, print):
         pass
+
+
+NOT_UPLOADED = "The file is parsed locally and is not uploaded, because "
+
+
+@pytest.mark.parametrize(
+    ("stored", "local_kind", "missing_pages"),
+    [
+        ({"warnings": ["Page 2 failed verification."]}, None, []),
+        (
+            {"warnings": [f"{NOT_UPLOADED}LlamaParse does not read e-mail, MHTML"]},
+            "encoded_text",
+            [],
+        ),
+        ({"warnings": [f"{NOT_UPLOADED}it is a private key, JSON, or plain text under a name"]}, "non_document", []),
+        ({"warnings": [f"{NOT_UPLOADED}LlamaParse would cut a sheet that has over 64 KB of text."]}, "long_sheet", []),
+        (
+            {"warnings": ["The result is truncated: pages 5-7"], "remaining_pages": "5-7"},
+            None,
+            [5, 6, 7],
+        ),
+        ({"remaining_pages": "21-9999999"}, None, [21]),
+        ({"warnings": ["The result is truncated after 3 pages, and the document may have more."]}, None, None),
+        ({"warnings": ["1 page failed to parse. Retry the job"]}, None, None),
+        ({"warnings": ["2 pages failed in the local parser; the JSON result has each page's error."]}, None, None),
+    ],
+)
+def test_an_entry_of_version_4_gets_the_facts_that_its_warnings_held(stored, local_kind, missing_pages):
+    entry = Entry.from_json(json.dumps({"name": "a", "source": "/in/a.pdf", "label": "a.pdf", **stored}))
+    assert (entry.local_kind, entry.missing_pages) == (local_kind, missing_pages)
