@@ -176,7 +176,7 @@ def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, st
         from parsegate_local.previews.safe_html import render_markdown  # noqa: PLC0415
 
         pages, images = json.load(content)
-        return {"pages": [render_markdown(markdown, images) for markdown in pages]}
+        return {"pages": [render_markdown(text, images, is_literal=is_literal) for text, is_literal in pages]}
     if task["do"] == "classify":
         classified = _classify(task, content, steps)
         _send_pages(parent, classified.pages)

@@ -71,7 +71,8 @@ def parse_locally(
     pages = parsed.pages
     if not pages:
         raise DocumentRefused(
-            "The document has none of the requested pages. Check target_pages.", reason="NO_DATA_FOUND_IN_FILE"
+            "The document has none of the requested pages. Check which pages are selected.",
+            reason="NO_DATA_FOUND_IN_FILE",
         )
     if require_text and not parsed.has_text:
         error = next((page.error for page in pages if page.error), None)

@@ -262,8 +262,11 @@ class ParserPool:
         """Run `page_image.draw_page` in a child. Raises the same errors as `parse`."""
         return base64.b64decode(self._render({"do": "draw", "page": page_number}, content)["jpeg"])
 
-    def render_markdown(self, pages: Sequence[str], images: Mapping[str, str]) -> list[tuple[str, bool]]:
-        """Run `safe_html.render_markdown` on each page in a child. Raises the same errors as `parse`."""
+    def render_markdown(self, pages: Sequence[tuple[str, bool]], images: Mapping[str, str]) -> list[tuple[str, bool]]:
+        """Run `safe_html.render_markdown` in a child, on each page's Markdown and `is_literal`.
+
+        Raises the same errors as `parse`.
+        """
         content = io.BytesIO(json.dumps([pages, images]).encode())
         response = self._render({"do": "render"}, content)
         return [(html, is_shortened) for html, is_shortened in response["pages"]]

@@ -69,7 +69,7 @@ def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
     if not count.guessed:
         if not estimated:
             raise RequestRejected(
-                f"target_pages selects no pages. The document's last page is {count.pages}.", reason="no_such_pages"
+                f"The document has none of the selected pages. Its last page is {count.pages}.", reason="no_such_pages"
             )
         return PagePlan(estimated, estimated, estimated, terms.page_price)
     wanted = requested_pages(terms.ranges) or count.pages + count.headroom + _split_pages(count, terms)

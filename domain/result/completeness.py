@@ -73,8 +73,7 @@ def _truncation_warning(parsed_pages: int | None) -> str:
     extent = "" if parsed_pages is None else f" after {_pages(parsed_pages)}"
     return (
         f"The result is truncated{extent}, and the document may have more. To get the rest, submit it as a new "
-        "document through the API, with a higher page_ranges.max_pages or with page_ranges.target_pages set to the "
-        "missing pages."
+        "document through the API or a command, with a higher page limit or with only the missing pages."
     )
 
 
@@ -90,12 +89,12 @@ def _failed_pages_warning(failed_pages: Sequence[int] | int, failed_locally: boo
             "--mode local or is local-only, 'parsegate parse --retry-failed' tries them again for free."
         )
     if 0 < len(ranges) <= MAX_LISTED_RANGES:
-        target = f'"{",".join(ranges)}"'
+        target = f'the pages "{",".join(ranges)}"'
     else:
         target = "the pages that the result marks as failed"
     return (
         f"{_pages(count)} failed to parse. Retry the job, on a higher tier if you like, to pay for only what failed. "
-        f"For other options, submit a new document through the API, with page_ranges.target_pages set to {target}."
+        f"For other options, submit it again through the API or a command, and select only {target}."
     )
 
 

@@ -2,8 +2,8 @@
 
 A page's warning calls it "this page", so that the summary can put a list of pages in that place.
 
-Stored jobs have that summary only as text, and `with_current_summary` finds it by building it again. So never change
-how it is built, or a job would keep warnings about pages that it no longer has.
+Stored jobs have that summary only as text, and `with_current_summary` finds it by building it again. So it must know
+every form that was ever stored, or a job would keep warnings about pages that it no longer has.
 """
 
 from __future__ import annotations
@@ -20,12 +20,13 @@ OCR_WARNING: Final = "This page was read with OCR, which is not verified. Check 
 PICTURE_WARNING: Final = "This page has a large picture, which was not read. Any words or numbers in it are missing."
 """Identifies such pages, also in stored results. Never reword it."""
 MAX_LISTED_PAGES: Final = 10
+_MAY_BE_WRONG: Final = "This page may be wrong: "
 _THIS_PAGE: Final = re.compile("this page", re.IGNORECASE)
 
 
 def may_be_wrong(problem: str) -> str:
     """Return a page's warning. `problem` continues its sentence, and ends with a full stop."""
-    return f"This page may be wrong: {problem}"
+    return f"{_MAY_BE_WRONG}{problem}"
 
 
 def summarize(pages: Iterable[ParsedPage]) -> tuple[str, ...]:
@@ -34,25 +35,42 @@ def summarize(pages: Iterable[ParsedPage]) -> tuple[str, ...]:
     `OCR_WARNING` and `PICTURE_WARNING` are left out, because they are common. Programs take a job with warnings for
     incomplete, and a poor page must stand out.
     """
+    return tuple(_summary(warning, numbers) for warning, numbers in _pages_by_warning(pages).items())
+
+
+def _pages_by_warning(pages: Iterable[ParsedPage]) -> dict[str, list[int]]:
     numbers: dict[str, list[int]] = {}
     for page in pages:
         for warning in page.warnings or ():
             numbers.setdefault(warning, []).append(page.page_number)
     numbers.pop(OCR_WARNING, None)
     numbers.pop(PICTURE_WARNING, None)
-    return tuple(_with_pages(warning, sorted(found)) for warning, found in numbers.items())
+    return {warning: sorted(found) for warning, found in numbers.items()}
 
 
 def with_current_summary(parsed: ParsedDocument, sources: Iterable[Sequence[ParsedPage]]) -> ParsedDocument:
     """Return a result that was cut or merged, with the summary of its own pages instead of those of its sources."""
-    earlier = {warning for pages in sources for warning in summarize(pages)}
+    earlier = set()
+    for pages in sources:
+        for warning, numbers in _pages_by_warning(pages).items():
+            earlier.add(_summary(warning, numbers))
+            earlier.add(_with_pages(warning, "page", numbers))  # Releases up to 0.14 stored no plural.
     others = [warning for warning in parsed.warnings if warning not in earlier]
     return replace(parsed, warnings=tuple(dict.fromkeys((*others, *summarize(parsed.pages)))))
 
 
-def _with_pages(warning: str, numbers: Sequence[int]) -> str:
+def _summary(warning: str, numbers: Sequence[int]) -> str:
+    if len(numbers) == 1:
+        return _with_pages(warning, "page", numbers)
+    # The problem that follows is told of one page, as in "it has a table".
+    warning = warning.replace(_MAY_BE_WRONG, "This page may be wrong, each for this reason: ", 1)
+    return _with_pages(warning, "pages", numbers)
+
+
+def _with_pages(warning: str, noun: str, numbers: Sequence[int]) -> str:
     listed = ", ".join(map(str, numbers[:MAX_LISTED_PAGES]))
     if len(numbers) > MAX_LISTED_PAGES:
         listed += f" and {len(numbers) - MAX_LISTED_PAGES:,} more"
-    noun = "Page" if _THIS_PAGE.match(warning) else "page"
+    if _THIS_PAGE.match(warning):
+        noun = noun.capitalize()
     return _THIS_PAGE.sub(f"{noun} {listed}", warning, count=1)

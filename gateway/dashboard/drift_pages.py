@@ -105,17 +105,20 @@ def _parse_explanation(fields: Mapping[str, str]) -> Explanation:
     body: dict[str, object] = {"explanation": fields.get("explanation", ""), "same_price": "same_price" in fields}
     checks = FieldChecks()
     with checks.field("explanation"):
-        explanation = validate_object(Explanation, body)
+        validate_object(Explanation, body)
     with checks.field("billed_credits"):
         body["billed_credits"] = _parse_credits(fields.get("billed_credits", ""))
-        if checks.passed("explanation"):
-            explanation = validate_object(Explanation, body)
     checks.finish()
-    return explanation
+    return validate_object(Explanation, body)
 
 
 def _parse_credits(text: str) -> Decimal | None:
+    if not text.strip():
+        return None
     try:
-        return parse_amount(text, Unit.CREDITS).value if text.strip() else None
+        credits = parse_amount(text, Unit.CREDITS).value
     except ValueError as error:
-        raise RequestRejected(f"The actual cost (billed_credits) {error}.") from None
+        raise RequestRejected(f"The actual cost {error}.") from None
+    if credits != round(credits, 3):
+        raise RequestRejected("The actual cost can have at most three decimal places.")
+    return credits

@@ -10,6 +10,7 @@ from uuid import UUID
 from domain.ids import NO_USER
 from domain.job.coverage import remaining_pages, shows_result
 from domain.job.encoded_text import is_encoded_text
+from domain.job.failure_advice import with_advice
 from domain.job.fallback import is_fallback
 from domain.job.long_sheets import has_long_sheet
 from domain.job.non_documents import is_non_document
@@ -102,7 +103,7 @@ def job_views(jobs: Sequence[Job], formatter: Formatter, reach: Reach) -> list[J
 def describe_message(job: Job) -> str | None:
     """A job's message, to be shown beside its state. It does not repeat the state "Cancelled"."""
     if job.message is None or not job.message.startswith(CANCELLED_BY):
-        return job.message
+        return with_advice(job.message, job.reason)
     return f"Stopped by {job.message.removeprefix(CANCELLED_BY).rstrip('.')}."
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from domain.result.margins import margin_text
@@ -111,8 +112,9 @@ class BlockWriter:
             # An image block has no text for RAGFlow, and must name an image that is returned.
             markdown = relink(markdown, {name: None}) or str(item.get("caption") or "")
         content = relink(markdown, self._image_ids)
-        if (table_format := self._table_format) is not None:
-            content = replace_tables(content, lambda table: convert_table(table, table_format))
+        if self._table_format is not None:
+            convert = partial(convert_table, table_format=self._table_format, is_literal=self._page.is_literal)
+            content = replace_tables(content, convert)
         if content.strip():
             yield self._block(_type_of(item, markdown), content, box)
 

@@ -8,6 +8,7 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from domain.errors import PERMANENT_FAILURES
+from domain.job.failure_advice import with_advice
 from domain.job.states import JobState
 from gateway.http.chat_messages import CHAT_MESSAGE, UNREADABLE, chat_message
 from gateway.http.problems import STATUS_BY_REASON, Problem
@@ -35,7 +36,8 @@ def check_completed(job: Job, now: datetime, zone: ZoneInfo) -> None:
         raise Problem(410, "document_deleted", "The document was deleted while it was being parsed.")
     if job.state != JobState.COMPLETED:
         reason = job.reason or "failed"
-        message = (job.message or reason).replace(" or set split", "")  # These routes have no such option.
+        message = with_advice(job.message, reason) or reason
+        message = message.replace(" or set split", "")  # These routes have no such option.
         status = _status(job, reason)
         for_chat = budget_message(job, now, zone) if status == 402 else _describe_failure(job, status, reason)
         raise Problem(status, reason, f"{message.rstrip('.')}. (Job {job.job_id})", members={CHAT_MESSAGE: for_chat})

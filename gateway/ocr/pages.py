@@ -69,7 +69,7 @@ class ResponseWriter:
         texts = (header, markdown, footer)
         unlinked = [image_link(image_id) for image_id in images if not any(image_id in text for text in texts)]
         links = hyperlinks(markdown)
-        markdown, tables = self._take_tables(markdown)
+        markdown, tables = self._take_tables(markdown, is_literal=page.is_literal)
 
         blocks = None
         if request.include_blocks is not False:
@@ -118,7 +118,7 @@ class ResponseWriter:
         corners = dict.fromkeys(Box._fields) if box is None else box._asdict()
         return OcrImage(id=image_id, image_base64=data_url, **corners)
 
-    def _take_tables(self, markdown: str) -> tuple[str, list[OcrTable]]:
+    def _take_tables(self, markdown: str, *, is_literal: bool) -> tuple[str, list[OcrTable]]:
         """Replace each table by a link to it, if the request has a `table_format`."""
         table_format = self._request.table_format
         tables: list[OcrTable] = []
@@ -126,7 +126,7 @@ class ResponseWriter:
             return markdown, tables
 
         def take(table: str) -> str:
-            content = convert_table(table, table_format)
+            content = convert_table(table, table_format, is_literal=is_literal)
             actual_format = format_of(content)
             table_id = f"tbl-{self._table_count}.{_TABLE_EXTENSIONS[actual_format]}"
             self._table_count += 1

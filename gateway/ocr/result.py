@@ -24,6 +24,7 @@ from domain.result.image_pages import linking_pages, possible_pages
 from domain.result.lasting_warnings import lasting
 from domain.result.margins import margin_text, with_margins
 from domain.result.stored import pages_of
+from gateway.http.literal_pages import is_literal_page
 from gateway.http.problems import Problem
 from gateway.ocr.model_names import Model
 from llamaparse.identity import SIMULATOR_NO_OCR
@@ -49,6 +50,7 @@ class Page:
     Attributes:
         markdown: its text, if the tier makes no Markdown.
         header, footer: as the provider found them.
+        is_literal: see `is_literal_page`.
         added_header, added_footer: the same, unless `markdown` has them already.
         layout: its entry in the part ``items``; empty if there is none.
     """
@@ -58,6 +60,7 @@ class Page:
     text: str
     provenance: Provenance
     is_simulated: bool
+    is_literal: bool
     header: str | None
     footer: str | None
     added_header: str
@@ -130,6 +133,7 @@ class OcrResult:
                 text=page.text,
                 provenance=provenance,
                 is_simulated=self._is_simulated(provenance),
+                is_literal=is_literal_page(self.job, page),
                 header=margin_text(margin.get("header")) or None,
                 footer=margin_text(margin.get("footer")) or None,
                 added_header=added.header,

@@ -22,6 +22,7 @@ _START: Final = re.compile(
 )
 _TABLE_TAG: Final = re.compile(r"<(/?)table\b[^<>]*+>", re.IGNORECASE)
 _CELL_BORDER: Final = re.compile(r"(?<!\\)\|")
+_CELL_BREAK: Final = re.compile(r"<br ?/?>")
 _MARKUP: Final = re.compile(r"[\\*_`\[<&~]")
 _INLINE: Final = MarkdownIt("commonmark").enable("strikethrough")
 _INLINE_TAGS: Final = {"b": "**", "strong": "**", "i": "*", "em": "*"}
@@ -46,15 +47,15 @@ def format_of(table: str) -> TableFormat:
     return "html" if table.lstrip().lower().startswith("<table") else "markdown"
 
 
-def convert_table(table: str, table_format: TableFormat) -> str:
-    """Convert a table between Markdown and HTML.
+def convert_table(table: str, table_format: TableFormat, *, is_literal: bool = False) -> str:
+    """Convert a table between Markdown and HTML. With `is_literal`, no sign in a cell is Markdown.
 
     An HTML table stays as it is if it has no cells, or repeating its merged cells would make it huge.
     """
     if format_of(table) == table_format:
         return table
     if table_format == "html":
-        return _to_html(table)
+        return _to_html(table, _literal_cell if is_literal else _html_cell)
     try:
         return _to_pipes(table)
     except _TooLarge:
@@ -90,20 +91,26 @@ def _html_table_ends(markdown: str) -> dict[int, int]:
     return ends
 
 
-def _to_html(table: str) -> str:
+def _to_html(table: str, render: Callable[[str], str]) -> str:
     header, _, *rows = table.split("\n")
-    return f"<table>{_html_row(header, 'th')}{''.join(_html_row(row, 'td') for row in rows)}</table>"
+    body = "".join(_html_row(row, "td", render) for row in rows)
+    return f"<table>{_html_row(header, 'th', render)}{body}</table>"
 
 
-def _html_row(line: str, tag: str) -> str:
+def _html_row(line: str, tag: str, render: Callable[[str], str]) -> str:
     cells = _CELL_BORDER.split(line.strip().removeprefix("|"))
     if not cells[-1]:
         cells.pop()
-    return f"<tr>{''.join(f'<{tag}>{_html_cell(cell.strip())}</{tag}>' for cell in cells)}</tr>"
+    return f"<tr>{''.join(f'<{tag}>{render(cell.strip())}</{tag}>' for cell in cells)}</tr>"
 
 
 def _html_cell(markdown: str) -> str:
     return str(_INLINE.renderInline(markdown)) if _MARKUP.search(markdown) else html.escape(markdown, quote=False)
+
+
+def _literal_cell(text: str) -> str:
+    lines = _CELL_BREAK.split(text.replace("\\|", "|"))
+    return "<br>".join(html.escape(line, quote=False) for line in lines)
 
 
 def _to_pipes(table: str) -> str:

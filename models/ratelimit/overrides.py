@@ -59,7 +59,8 @@ def parse_override(name: str, value: object) -> str | None:
     try:
         return str(_parse_in_flight(text)) if name == "in_flight" else format_rates(parse_rates(text))
     except ValueError as error:
-        message = f"Invalid {name} limit: {str(error).rstrip('.')}. To restore the configured limit, use '{DEFAULT}'."
+        limit = "limit on jobs at once" if name == "in_flight" else f"{name} limit"
+        message = f"Invalid {limit}: {str(error).rstrip('.')}. To restore the configured limit, use '{DEFAULT}'."
         raise RequestRejected(message, reason="malformed_limit") from None
 
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import io
 import re
 from typing import BinaryIO, Final, Literal
 
 from domain.errors import DocumentRefused
+from domain.job.documents import PageCount
 from parsegate_local.file_types.file_kind import (
     HEAD_BYTES,
     FileKind,
@@ -84,6 +86,19 @@ def is_plain_text(content: BinaryIO, filename: str) -> bool:
         return text_kind(content, filename, file_kind(content, filename)) == "text"
     except DocumentRefused:
         return False
+
+
+def has_literal_text(count: PageCount | None, filename: str) -> bool:
+    """Whether a file is a sheet or plain text, whose signs the provider copies without escaping them.
+
+    Without a `count`, as for a job of an early release, the name decides.
+    """
+    if count is None:
+        return file_suffix(filename) in _SHEET_SUFFIXES | {".csv", ".tsv", ".txt"}
+    if count.sheets or count.kind == "csv":
+        return True
+    # The count has shown that it is text, so only the name is open. The file itself may be gone by now.
+    return count.kind == "text" and is_plain_text(io.BytesIO(b"text"), filename)
 
 
 def is_code_name(filename: str) -> bool:

@@ -15,6 +15,7 @@ import nh3
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
+from parsegate_local.previews.literal_text import parse_literally
 from parsegate_local.previews.long_rows import keep_long_rows
 from parsegate_local.previews.markup_repair import protect_text, repair_tags, restore_text
 
@@ -52,10 +53,20 @@ _INLINE_IMAGE: Final = re.compile(r"data:image/(?:png|jpeg|gif|webp);base64,[A-Z
 _MARKDOWN: Final = MarkdownIt("commonmark").enable(["table", "strikethrough"]).use(keep_long_rows)
 
 
-def render_markdown(markdown: str, images: Mapping[str, str]) -> tuple[str, bool]:
-    """Return the HTML, and whether the text was shortened. `images` maps file names to the URLs that serve them."""
-    text, inline = _extract_inline_images(markdown.encode(errors="replace").decode())
-    tokens = _MARKDOWN.parse(protect_text(text[:MAX_CHARACTERS]))
+def render_markdown(markdown: str, images: Mapping[str, str], *, is_literal: bool = False) -> tuple[str, bool]:
+    """Return the HTML, and whether the text was shortened.
+
+    Args:
+        images: maps file names to the URLs that serve them.
+        is_literal: only its tables are markup; see `literal_text`.
+    """
+    text = markdown.encode(errors="replace").decode()
+    inline: dict[str, str] = {}
+    if is_literal:
+        tokens = parse_literally(text[:MAX_CHARACTERS], images)
+    else:
+        text, inline = _extract_inline_images(text)
+        tokens = _MARKDOWN.parse(protect_text(text[:MAX_CHARACTERS]))
     repair_tags(tokens, _TAGS)
     for token in tokens:
         _keep_short_lines(token.children or [])

@@ -117,7 +117,7 @@ def test_a_drift_is_explained(visit: Visit) -> None:
     user.write(page.get_by_role("textbox", name="Explanation"), f"As agreed {HOSTILE}")
     user.write(page.get_by_label("Actual cost in credits"), "some")
     user.press(page.get_by_role("button", name="Save"))
-    expect(page.get_by_role("alert")).to_contain_text("billed_credits")
+    expect(page.get_by_role("alert")).to_contain_text("The actual cost")
     expect(page.get_by_role("textbox", name="Explanation")).to_have_value(f"As agreed {HOSTILE}")
     user.write(page.get_by_label("Actual cost in credits"), "12.5")
     user.press(page.get_by_role("button", name="Save"))

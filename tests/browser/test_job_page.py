@@ -1,6 +1,7 @@
 """The job page in a real browser. ``--screenshots FOLDER`` keeps its pictures."""
 
 import json
+import re
 from io import BytesIO
 
 import pytest
@@ -12,7 +13,8 @@ from domain.job.documents import ParsedPage
 from domain.job.states import Provenance
 from models.admin.tokens import TokenScope
 from models.tables import Job
-from tests.support.browser_cases import BOTH_WAYS, LOOKS
+from tests.browser.day import NOON
+from tests.support.browser_cases import BOTH_WAYS, LOOKS, PHONE_AND_DESKTOP
 from tests.support.gateway_harness import complete
 from tests.support.samples.hostile_markdown import hostile_markdown
 from tests.support.samples.provider_markdown import FORMULAS, PAGE
@@ -64,7 +66,7 @@ def test_document_is_shown_with_its_result(visit, request, node_modules):
     paid = {"provenance": "real", "parsed_pages": 2, "failed_pages": [2], "estimate": 6000, "cost": 6000}
     Job.update(**paid).where(Job.job_id == page.url.rpartition("/")[2]).execute()
     page.reload()
-    expect(page.get_by_role("note")).to_contain_text("target_pages")
+    expect(page.get_by_role("note")).to_contain_text('only the pages "2"')
     expect(page.locator(".summary")).to_contain_text("6 credits")
     for image in page.locator(".preview img").all():
         wait_for_image(image)
@@ -185,3 +187,56 @@ def test_uploaded_file_keeps_its_name(visit, name):
     page.get_by_label("Files").set_input_files({"name": name, "mimeType": "application/pdf", "buffer": report_pdf()})
     page.get_by_role("button", name="Upload and parse").click()
     expect(page.get_by_role("heading", level=1)).to_contain_text(name)
+
+
+SIGNS = ("__init__.py", r"\\nas\share\_old", "*a* <b>c</b> &amp; `d`")
+
+
+def change_job(page, **columns):
+    Job.update(**columns).where(Job.job_id == page.url.rpartition("/")[2]).execute()
+    page.reload()
+
+
+@PHONE_AND_DESKTOP
+@pytest.mark.parametrize("name", ["files.csv", "files.txt"])
+def test_a_paid_text_file_or_sheet_shows_every_sign(visit, capture, name):
+    table = "\n".join(f"| {cell} |" for cell in ("Path", "---", *SIGNS))
+    markdown = f"# Files\n\n{table}\n\n# see __main__.py\n  > 2*x*y"
+    page = open_job(visit, "\n".join(SIGNS).encode(), [ParsedPage(1, markdown, "", True)], name=name)
+    change_job(page, provenance="real", parsed_pages=1)
+
+    expect(page.locator(".rendered td")).to_have_text(SIGNS)
+    assert page.locator(".rendered pre").text_content() == "# see __main__.py\n  > 2*x*y"
+    capture(page, f"signs-{name}-{page.viewport_size['width']}")
+
+
+@PHONE_AND_DESKTOP
+def test_a_pages_reason_is_no_verdict_on_its_result(visit, capture):
+    page = open_job(visit, report_pdf(), [ParsedPage(1, REPORT, "", True, reason="garbled")])
+    change_job(page, provenance="real", parsed_pages=1)
+    expect(page.locator("#page-1 > h3")).to_contain_text("Sent because: The file's own text")
+    capture(page, f"reason-{page.viewport_size['width']}")
+
+
+@pytest.mark.parametrize("reason", ["PDF_IS_PROTECTED", "PDF_IS_BROKEN"])
+def test_a_file_that_cannot_be_drawn_gets_no_advice_to_reload(visit, reason):
+    visit.expected.append("404")
+    page = open_job(visit, b"%PDF-1.7 nothing more")
+    change_job(page, state="failed", reason=reason, message="It failed.", due_at=None, finished_at=NOON)
+    page.locator(".original").scroll_into_view_if_needed()
+    expect(page.locator(".original")).to_contain_text(re.compile("password|protected or damaged"), use_inner_text=True)
+    assert "Reload" not in page.locator("#result").inner_text()
+
+
+def test_a_preview_that_fails_for_the_moment_gets_the_advice_to_reload(visit):
+    visit.expected.append("503")
+    visit.context.route("**/pages/1", lambda route: route.fulfill(status=503))
+    page = open_job(visit, report_pdf())
+    page.locator(".original").scroll_into_view_if_needed()
+    expect(page.locator(".original")).to_contain_text("Reload the page", use_inner_text=True)
+
+
+def test_an_unknown_failure_of_the_provider_comes_with_advice(visit):
+    page = open_job(visit, report_pdf())
+    change_job(page, state="failed", reason="UNKNOWN", message="INTERNAL_ERROR", due_at=None, finished_at=NOON)
+    expect(page.locator(".when")).to_contain_text("INTERNAL_ERROR. Retry the job.")

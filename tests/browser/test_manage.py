@@ -22,7 +22,7 @@ from models.service_tables import Endpoint
 from models.tables import Delivery, Job
 from tests.browser.conftest import Visit
 from tests.browser.day import NOON, delivery, failed_job, failing_delivery, seed_activity
-from tests.support.browser_cases import BOTH_WAYS, HOSTILE, SOON_MS
+from tests.support.browser_cases import BOTH_WAYS, HOSTILE, PHONE_AND_DESKTOP, SOON_MS
 from tests.support.money import create_job
 
 DROP: Final = """files => {
@@ -243,3 +243,16 @@ def test_several_files_are_submitted_and_cancelled_without_javascript(visit: Vis
     page.get_by_role("button", name="Cancel 2 jobs").click()
     expect(page.get_by_role("heading", level=1)).to_have_text("2 jobs cancelled")
     assert [job.state for job in list_jobs(JobFilter(Reach("acme")), 9)] == ["cancelled"] * 2
+
+
+@PHONE_AND_DESKTOP
+@pytest.mark.parametrize(("user", "is_private"), [("", False), ("dave", True)])
+def test_the_new_token_form_works_with_its_defaults(visit, capture, user, is_private):
+    page = visit.log_in()
+    page.goto(f"{visit.gateway.url}/dashboard/tokens/new")
+    for field, text in {"name": "ci", "tenant": "acme", "user": user}.items():
+        page.locator(f"#{field}").fill(text)
+    capture(page, f"new-token-{page.viewport_size['width']}")
+    page.get_by_role("button", name="Create token").click()
+    bearer = find_bearer(page.locator("#secret").text_content(), NOON)
+    assert (bearer.tenant, bearer.is_private) == ("acme", is_private)

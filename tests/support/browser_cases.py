@@ -23,3 +23,9 @@ LOOKS: Final = [
     for name, size in (("wide", WIDE), ("narrow", NARROW))
     for scheme in ("light", "dark")
 ]
+PHONE_AND_DESKTOP = pytest.mark.parametrize(
+    "visit",
+    [{"viewport": {"width": width, "height": 800}} for width in (375, 1280)],
+    ids=["375", "1280"],
+    indirect=True,
+)

@@ -51,6 +51,7 @@ SCOPES: Final[Mapping[TokenScope, str]] = {
     TokenScope.ADMIN: "does everything, for all tenants",
 }
 VISIBILITIES: Final = {
+    "": "Automatic: private for one user's token, and shared for a tenant's or an admin's.",
     "private": "Private: shares no pages with other users, so each pays for the same file. Needs a user id.",
     "tenant": "Shared: reuses the pages of the whole tenant, so a file is paid for once.",
 }

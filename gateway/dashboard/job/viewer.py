@@ -21,6 +21,7 @@ from domain.result.rebuilt_parts import PART_BUILDERS
 from domain.result.stored import pages_of
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dependencies import Dependencies
+from gateway.http.literal_pages import is_literal_page
 from gateway.http.result_bodies import build_body, is_large
 from gateway.http.threads import run_in
 from gateway.http.urls import url
@@ -163,8 +164,9 @@ def render_pages(dependencies: Dependencies, job: Job, view: DocumentView) -> li
         if image.kind == IMAGE and image.is_stored and "svg" not in image.content_type.lower()
         for name in (str(image.attributes.get("filename", image.name)), image.name)
     }
+    pages = [(plain.page.markdown, is_literal_page(job, plain.page)) for plain in view.pages]
     try:
-        rendered = dependencies.renderers.render_markdown([plain.page.markdown for plain in view.pages], urls)
+        rendered = dependencies.renderers.render_markdown(pages, urls)
     except (DocumentRefused, Waiting, StoreUnavailable, ParserInternalError):
         return list(view.pages)
     return [

@@ -1,9 +1,13 @@
 "use strict";
 // Replaces a page preview that failed to load with the note beside it.
 (() => {
-  function showNote(image) {
+  async function showNote(image) {
+    const note = image.parentElement.nextElementSibling;
     image.parentElement.hidden = true;
-    image.parentElement.nextElementSibling.hidden = false;
+    note.hidden = false;
+    // An image does not tell why it failed, and reloading helps only if the file itself can be drawn.
+    const response = await fetch(image.src).catch(() => null);
+    note.querySelector(response?.status === 404 ? ".lasting" : ".passing").hidden = false;
   }
   document.addEventListener("error", (event) => event.target.matches?.(".preview img") && showNote(event.target), true);
   for (const image of document.querySelectorAll(".preview img")) {

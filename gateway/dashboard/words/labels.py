@@ -54,7 +54,7 @@ LABELS: Final[Mapping[str, Mapping[str, str]]] = {
         "picture": "Has a picture",
         "formula": "Has a formula",
         "form": "Has a form",
-        "garbled": "Garbled text",
+        "garbled": "The file's own text cannot be read reliably",
         "layout": "Complex layout",
         "unreadable": "The local parser cannot read it",
         "comment": "Comments or tracked changes",

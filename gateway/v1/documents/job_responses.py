@@ -14,6 +14,7 @@ from domain.errors import RequestRejected
 from domain.job.callers import Caller
 from domain.job.coverage import remaining_pages, shows_result, sources_of
 from domain.job.encoded_text import is_encoded_text
+from domain.job.failure_advice import with_advice
 from domain.job.fallback import is_fallback
 from domain.job.local_version import has_outdated_pages, local_version_of
 from domain.job.long_sheets import has_long_sheet
@@ -228,7 +229,7 @@ class JobResponse(ResponseModel):
             simulated=is_simulated(job),
             **completeness,
             reason=job.reason,
-            message=job.message,
+            message=with_advice(job.message, job.reason),
             waits_for=wait_cause_of(job),
             tags=job.tags,
             metadata=job.document.metadata or {},

@@ -14,6 +14,7 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.job.coverage import has_readable_result
+from domain.job.failure_advice import with_advice
 from domain.job.local_kinds import has_local_kind
 from domain.job.states import FINAL, Provenance
 from domain.result.completeness import Completeness
@@ -329,6 +330,6 @@ def _check_finished(job: Job) -> None:
             f"The job has not finished (state: {job.state}). Try again later.",
             members={"state": job.state},
         )
-    detail = f" {job.message}" if job.message else ""
+    detail = f" {with_advice(job.message, job.reason)}" if job.message else ""
     members = {"state": job.state, "reason": job.reason}
     raise Problem(422, "no_result", f"The job has no result (state: {job.state}).{detail}", members=members)

@@ -204,7 +204,7 @@ def test_without_language_data_a_scan_fails_and_a_blank_page_does_not(tmp_path: 
     assert [page.success for page in document.pages] == [True, False, True, True, True]
     assert "tesseract-ocr-eng" in document.pages[1].error
     assert document.pages[4].text == "Exhibit 7"
-    assert ["page 2, 5" in warning for warning in document.warnings] == [True]
+    assert ["pages 2, 5" in warning for warning in document.warnings] == [True]
     assert refused(encoded(scan(), "PNG"), "a.png") == "NO_DATA_FOUND_IN_FILE"
     assert list(tmp_path.iterdir()) == []
 

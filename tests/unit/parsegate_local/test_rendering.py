@@ -149,3 +149,34 @@ def test_row_that_is_longer_than_its_header_keeps_its_cells(indent):
 def test_stars_between_digits_are_not_emphasis():
     page = rendered("A box of 120*80*60 cm, *5* kg and **7** parts")
     assert page.get_text().strip() == "A box of 120*80*60 cm, 5 kg and 7 parts"
+
+
+def literal(markdown, images=None):
+    return BeautifulSoup(render_markdown(markdown, images or {}, is_literal=True)[0], "html.parser")
+
+
+SIGNS = ["__init__.py", r"\\nas\share\_old", "~~a~~ *b* `c`", "[d](e) <f@g.h> <i>j</i> &lt;", r"$k\l", "m$"]
+
+
+@pytest.mark.parametrize("text", [*SIGNS, "# a\n===", "- a\n    > b", "```\na", "---", "[a]: b", "<!-- a -->", "1) a"])
+def test_literal_text_keeps_every_sign(text):
+    assert literal(text).get_text().strip("\n") == text
+
+
+def test_literal_cells_keep_every_sign():
+    pipes = "| a |\n|---|\n| " + " | ".join(SIGNS) + r" | n\|o<br/>p |"
+    assert [cell.get_text("\n") for cell in literal(pipes).select("tbody td")] == [*SIGNS, "n|o\np"]
+    rows = "<table>\n<tr><td>__a__</td></tr>\n\n<tr><td>\\_b &amp; <!-- c</td></tr>\n</table>"
+    assert [cell.get_text() for cell in literal(rows).select("td")] == ["__a__", "\\_b & <!-- c"]
+
+
+def test_a_literal_sheet_keeps_its_name_and_its_pictures():
+    page = literal("## __a__\n\n| b |\n|---|\n\n![chart](c.png)\n\n![](d.png)", {"c.png": "/c"})
+    assert (page.h2.get_text(), page.img["src"], page.pre.get_text()) == ("__a__", "/c", "![](d.png)")
+
+
+def test_literal_text_is_sanitized_too():
+    page = literal(
+        '<table><tr><td onclick="a()"><script>b()</script><img src="http://decoy.invalid"></td></tr></table>'
+    )
+    assert (page.td.attrs, page.script, page.img.get("src")) == ({}, None, None)

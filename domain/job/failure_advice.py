@@ -1,0 +1,20 @@
+"""A job's message for people. The stored one may be only the provider's own words, which the SDK's routes return."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from domain.errors import TRANSIENT_FAILURES
+
+_ADVICE: Final = {
+    "UNKNOWN": "Retry the job. If LlamaParse fails it again, try another tier, or save the file again as a PDF.",
+    **dict.fromkeys(TRANSIENT_FAILURES, "Retry the job later. If it happens again, split the file."),
+}
+
+
+def with_advice(message: str | None, reason: str | None) -> str | None:
+    """Add what to do to a failure of the provider that does not say so, such as ``INTERNAL_ERROR``."""
+    advice = _ADVICE.get(reason or "")
+    if message is None or advice is None:
+        return message
+    return f"{message.rstrip('.')}. {advice}"
