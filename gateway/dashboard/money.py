@@ -167,6 +167,7 @@ class MoneyOverview:
     """
 
     day: str
+    date: str
     bounds: str
     audience: str
     at: str
@@ -266,6 +267,7 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings, *, all_user
     tenants, others = tenant_views(spent.tenants)
     return MoneyOverview(
         day=f"{now.astimezone(zone):%A} {int(day.name[-2:])} {day.starts_at.astimezone(zone):%B %Y}",
+        date=day.name,
         bounds=describe_day(day, zone),
         audience=viewer.description,
         at=f"{now.astimezone(zone):%H:%M:%S %Z}",

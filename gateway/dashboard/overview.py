@@ -19,6 +19,7 @@ from gateway.dashboard.fields import parse_choice
 from gateway.dashboard.form_errors import REVERSED_PERIOD, FieldChecks
 from gateway.dashboard.frame import Page, text_params
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.paging import Paging
 from gateway.dashboard.spending import (
     GROUPINGS,
     UNATTRIBUTED,
@@ -94,13 +95,14 @@ class OverviewPage(Page):
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         params = text_params(req, (*PARAMETERS, "csv"))
+        paging = Paging(req, "grouped", MAX_ROWS)
         async with self._reports:
             if params["csv"]:
                 name, resp.text = await run_in(self._pool, self._export, params, Viewer(bearer_of(req)))
                 resp.content_type, resp.downloadable_as = CSV, name
                 return
             try:
-                await self._render_page(req, resp, "overview.html", lambda *args: self._load(params, *args))
+                await self._render_page(req, resp, "overview.html", lambda *args: self._load(params, paging, *args))
             except RequestRejected as error:
                 await self._render_page(
                     req, resp, "overview.html", lambda *args: _form(params, *args), form_error=error
@@ -119,7 +121,7 @@ class OverviewPage(Page):
         tenant = filters.reach.tenant
         return _export_name(by, days, tenant), to_csv(report, by, for_excel=True, tenant=tenant)
 
-    def _load(self, params: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+    def _load(self, params: Mapping[str, str], paging: Paging, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         days = Days.parse(params, formatter.now.astimezone(formatter.zone).date())
         windows = days.windows(formatter.zone)
         filters = _usage_filter(windows, params, viewer)
@@ -128,10 +130,12 @@ class OverviewPage(Page):
         total = spending.total
         by = parse_grouping(params["by"], viewer)
         if by is GroupBy.TENANT:
-            grouped = Grouped.from_rows(by, spending.tenants, total, MAX_ROWS)
+            listed = paging.cut(spending.tenants)
+            grouped = Grouped.from_rows(by, listed.rows, total, MAX_ROWS)
         else:
             report = usage_report(by, filters, self._calendar())
-            grouped = Grouped.from_rows(by, report.rows, report.total, MAX_ROWS, report.omitted)
+            listed = paging.cut(report.rows)
+            grouped = Grouped.from_rows(by, listed.rows, report.total, MAX_ROWS, report.omitted)
         return _form({**params, "since": str(days.first), "until": str(days.last)}, viewer, formatter) | {
             "period": days.description,
             "total": SpendingView.from_row(total, total),
@@ -140,6 +144,7 @@ class OverviewPage(Page):
             "states": {state: counts.by_state[state] for state in JobState},
             "days": [SpendingView.from_row(row, total) for row in spending.days],
             "grouped": grouped,
+            "grouped_page": listed,
             "groupings": groupings_for(viewer),
             "tiers": Grouped.from_rows(GroupBy.TIER, spending.tiers, total, MAX_ROWS),
         }

@@ -75,7 +75,9 @@ def list_endpoints(reach: Reach, limit: int) -> Sequence[Endpoint]:
     if reach.tenant is not None:
         query = query.where(Endpoint.tenant == reach.tenant)
     with reading():
-        return list(query.order_by(Endpoint.disabled_at.is_null(), Endpoint.failing_since).limit(limit))
+        return list(
+            query.order_by(Endpoint.disabled_at.is_null(), Endpoint.failing_since, Endpoint.endpoint_id).limit(limit)
+        )
 
 
 def count_disabled(reach: Reach) -> int:

@@ -14,9 +14,7 @@ pytestmark = pytest.mark.usefixtures("empty")
 
 def open_delete_page(page, name):
     page.get_by_role("link", name=name).click()
-    link = page.get_by_role("link", name="Delete document", include_hidden=True)
-    page.locator("details", has=link).evaluate("details => details.open = true")
-    link.click()
+    page.get_by_role("link", name="Delete document").click()
     page.wait_for_url("**/delete")
 
 

@@ -13,6 +13,7 @@ import falcon.asgi
 from domain.errors import RequestConflict
 from gateway.dashboard.frame import Page, redirect
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.paging import Paging
 from gateway.dashboard.session import current_session, read_form
 from gateway.dashboard.words.labels import counted
 from gateway.dependencies import Dependencies
@@ -135,21 +136,23 @@ class DeliveriesPage(Page):
         self, req: falcon.asgi.Request, resp: falcon.asgi.Response, form_error: RequestConflict | None = None
     ) -> None:
         state, job_id, after = STATE.parse(req), JOB.parse(req), AFTER.parse(req)
+        paging = Paging(req, "receivers", PAGE_SIZE)
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             last = None if after is None else get_delivery(after, viewer.reach)
             rows = list_deliveries(DeliveryFilter(viewer.reach, state, job_id), PAGE_SIZE + 1, last)
             urls = urls_of([row.target for row in rows])
             filenames = filenames_of(rows)
-            endpoints = list_endpoints(viewer.reach, PAGE_SIZE)
+            endpoints = paging.cut(list_endpoints(viewer.reach, paging.limit))
             return {
                 "deliveries": [
                     DeliveryView.from_delivery(row, urls[row.target], filenames.get(row.job_id), formatter)
                     for row in rows[:PAGE_SIZE]
                 ],
                 "endpoints": [
-                    (row, shown_url(row.tenant, row.url), formatter.time(row.failing_since)) for row in endpoints
+                    (row, shown_url(row.tenant, row.url), formatter.time(row.failing_since)) for row in endpoints.rows
                 ],
+                "endpoint_page": endpoints,
                 "backlog": count_backlog(viewer.reach),
                 "tabs": TABS,
                 "state": state,

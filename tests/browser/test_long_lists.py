@@ -1,0 +1,81 @@
+"""Every row of a long list can be reached, and a failure's advice can be read, in a real browser."""
+
+from datetime import timedelta
+
+import pytest
+from playwright.sync_api import expect
+
+from models.db.database import transaction
+from models.outbox import endpoints
+from models.tables import Job
+from tests.browser.day import NOON, budgets, failed_job, spend
+from tests.support.browser_cases import BOTH_WAYS
+
+pytestmark = pytest.mark.usefixtures("empty")
+
+
+def open_page(visit, address):
+    page = visit.log_in()
+    page.goto(f"{visit.gateway.url}/dashboard/{address}")
+    return page
+
+
+def read_both_pages(page, section, rows):
+    """Follow Next and Previous, and return the texts of the two pages' rows."""
+    links, texts = page.locator(f"{section} .pages a"), page.locator(f"{section} {rows}")
+    first = texts.all_inner_texts()
+    links.click()
+    expect(links).to_contain_text("Previous")
+    second = texts.all_inner_texts()
+    links.click()
+    expect(links).to_contain_text("Next")
+    assert texts.all_inner_texts() == first
+    assert set(first).isdisjoint(second)
+    return first, second
+
+
+@BOTH_WAYS
+def test_usage_and_budgets_lead_to_the_tenants_that_they_leave_out(visit, capture):
+    budgets(NOON)
+    for number in range(1, 23):
+        spend(100 - number, NOON, tenant=f"tenant-{number}")
+    page = open_page(visit, "budgets")
+    page.get_by_role("link", name="2 others").click()
+    expect(page.locator("#by-tenant tbody a")).to_have_text(["tenant-21", "tenant-22"])
+    capture(page, "usage-second-page")
+    page.get_by_role("link", name="Previous").click()
+    expect(page.locator("#by-tenant tbody a")).to_have_count(20)
+    expect(page.get_by_label("From")).to_have_value("2026-11-24")
+    page.get_by_role("link", name="Next").click()
+    expect(page.locator("#by-tenant tbody a")).to_have_count(2)
+
+
+def test_every_failing_receiver_can_be_reached(visit):
+    with transaction():
+        for number in range(52):
+            endpoints.record_failure("acme", f"https://app.example/{number}", "HTTP 503", NOON)
+    page = open_page(visit, "deliveries?state=failed")
+    first, second = read_both_pages(page, "#receivers", "code")
+    assert (len(first), len(second)) == (50, 2)
+    assert "state=failed" in page.url
+
+
+def test_a_page_beyond_the_end_shows_the_last_one(visit):
+    with transaction():
+        endpoints.record_failure("acme", "https://app.example/hook", "HTTP 503", NOON)
+    page = open_page(visit, "deliveries?receivers_page=3")
+    expect(page.locator("#receivers code")).to_have_count(1)
+    expect(page.locator("#receivers .pages")).to_have_count(0)
+
+
+@BOTH_WAYS
+@pytest.mark.parametrize("address", ["jobs", "../dashboard"], ids=["jobs", "home"])
+def test_a_failures_advice_is_shown_whole(visit, capture, address):
+    advice = "The PDF is protected by a password. " * 4 + "Remove the password, and upload the file again."
+    failed_job(NOON - timedelta(minutes=1), filename="a.pdf")
+    Job.update(message=advice).execute()
+    page = open_page(visit, address)
+    note = page.locator(".problem", has_text=advice)
+    assert note.evaluate("note => note.scrollWidth <= note.clientWidth && note.scrollHeight <= note.clientHeight")
+    assert note.bounding_box()["width"] > 200
+    capture(page, "advice")
