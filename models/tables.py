@@ -169,6 +169,8 @@ class Job(Base):
     """The caller whose request created the job. None if an earlier release left that unknown."""
     joined_by = OptionalEnumField(Caller)
     """A later caller that waits for the job too. It is `command` only if all of them are commands."""
+    claims = JSONField(null=True)
+    """The names of the output folders that wait for the job. None if it never had a claim."""
     callback_url = TextField(null=True)
     has_webhooks = BooleanField(default=False)
     """The job has rows in `JobWebhook`."""

@@ -94,6 +94,7 @@ class Job(Record):
     correlation_id: str = field(default="", repr=False)
     requested_by: str | None = field(default=None, repr=False)
     joined_by: str | None = field(default=None, repr=False)
+    claims: list[str] | None = field(default=None, repr=False)
     mode: str | None = field(default=None, repr=False)
     documents_only: bool = field(default=False, repr=False)
     raw_sha256: str | None = field(default=None, repr=False)

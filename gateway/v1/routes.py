@@ -7,6 +7,7 @@ from gateway.resource import Resource
 from gateway.v1.admin.operations import Healthz, ModeResource, Readyz
 from gateway.v1.documents.actions import JobCancel, JobCancelUnsent, JobRetry
 from gateway.v1.documents.batches import BatchCancel, Batches, BatchItem
+from gateway.v1.documents.claims import JobClaim
 from gateway.v1.documents.erasure import JobErasure
 from gateway.v1.documents.local_choices import LocalChoices
 from gateway.v1.documents.local_only import LocalOnly, LocalOnlySearch
@@ -42,6 +43,7 @@ def command_routes(dependencies: Dependencies, counting: PageCounter) -> dict[st
         "/v1/documents/{job_id:uuid}/events": JobEvents(dependencies),
         "/v1/documents/{job_id:uuid}/cancel": JobCancel(dependencies),
         "/v1/documents/{job_id:uuid}/cancel-unsent": JobCancelUnsent(dependencies),
+        "/v1/documents/{job_id:uuid}/claims/{claim}": JobClaim(dependencies),
         "/v1/documents/{job_id:uuid}/retry": JobRetry(dependencies),
         "/v1/batches": Batches(dependencies),
         "/v1/batches/{batch_id:uuid}": BatchItem(dependencies),

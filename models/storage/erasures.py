@@ -157,6 +157,7 @@ def _blank(document_id: UUID, now: datetime) -> None:
         callback_url=None,
         partial_bytes=0,
         replaced_filename=None,
+        claims=None,
     ).where(Job.document == document_id).execute()
     end_sharing(Job.document == document_id, now)
     blank_texts([document_id])

@@ -77,7 +77,7 @@ def _find_other_ledger(settings: Settings, fingerprint: str, folders: list[Path]
 def _refusal(settings: Settings, other: Path) -> SecondLedger:
     return SecondLedger(
         f"This API key is already used with the data directory {other}. A second one here would have a budget of "
-        "its own, pay for the same pages again, and not know which files must stay local. To share that one:\n"
+        "its own, and pay for the same pages again. To share that one:\n"
         f"  {_export(other)}\n"
         "Or, to keep this one apart:\n"
         f"  {_export(settings.data_dir.resolve())}"

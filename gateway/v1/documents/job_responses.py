@@ -126,7 +126,8 @@ class JobResponse(ResponseModel):
     )
     is_non_document: bool = Field(
         description="True if `documents_only` keeps the file local, because it is a private key, JSON, or plain text "
-        "under a name that is not a document's. False until the job is priced, and if `is_encoded_text` is true."
+        "or an unknown type under a name that is not a document's. False until the job is priced, and if "
+        "`is_encoded_text` is true."
     )
     has_long_sheet: bool = Field(
         description="True if the file is parsed locally because it has a sheet with over 64 KB of text, which "
@@ -155,6 +156,10 @@ class JobResponse(ResponseModel):
     joined_by: Caller | None = Field(
         description="Set if another caller repeated the request, and so waits for the job too. "
         "It is `command` only if every such caller is `parse` or `compare`."
+    )
+    claims: list[str] | None = Field(
+        description="A name for each output folder, or run without one, that has waited for the job and has not "
+        "withdrawn. Null if the job never had a claim."
     )
     due_at: Time | None = Field(description="When Parsegate next checks the job. Null in a final state.")
     created_at: Time = Field(description="When the job was created.")
@@ -237,6 +242,7 @@ class JobResponse(ResponseModel):
             correlation_id=job.correlation_id,
             requested_by=job.requested_by,
             joined_by=job.joined_by,
+            claims=job.claims,
             due_at=job.due_at,
             created_at=job.created_at,
             updated_at=job.updated_at,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import signal
 import tempfile
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -29,6 +28,7 @@ from parsegate.cli.local_mode import fields_for_inputs
 from parsegate.cli.output import print_location_warnings
 from parsegate.cli.parse.inputs.finder import OTHER_TYPE, PRIVATE_KEY, Finder, Input
 from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
+from parsegate.cli.parse.jobs.interruption import stopping_like_ctrl_c
 from parsegate.cli.parse.kept_local.local_only import describe_deletion, find_known_inputs
 from parsegate.cli.parse.plan.planner import Plan, read_input
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
@@ -108,10 +108,9 @@ def compare(
     settings, console = read_settings(), Report(Path(), ())
     print_location_warnings(settings)
     fields = {"tier": tier, "routing": "provider", "tags": ["compare"], **fields_for_inputs(paths, given=None)}
-    previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     is_complete = True
     try:
-        with contextlib.ExitStack() as stack:
+        with stopping_like_ctrl_c(), contextlib.ExitStack() as stack:
             scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="parsegate-compare-"))
             manifest = stack.enter_context(open_manifest(Path(scratch), console.note))
             survey = Survey(stack.enter_context(contextlib.closing(Readers())), size, seed)
@@ -134,8 +133,6 @@ def compare(
         advice = "" if dry_run else "Run the same command to resume; no page is paid twice."
         console.note(" ".join(filter(None, ["Interrupted.", str(outcome), advice])))
         raise click.exceptions.Exit(130) from None
-    finally:
-        signal.signal(signal.SIGTERM, previous)
     if not is_complete or not console.is_success:
         raise click.exceptions.Exit(1)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -21,6 +20,7 @@ from parsegate.cli.parse.decisions.actions import Action
 from parsegate.cli.parse.decisions.outdated_results import RENEWAL_WARNINGS
 from parsegate.cli.parse.inputs.finder import Finder, Input
 from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
+from parsegate.cli.parse.jobs.interruption import stopping_like_ctrl_c
 from parsegate.cli.parse.jobs.job_requests import Jobs
 from parsegate.cli.parse.kept_local.local_choices import LocalChoices
 from parsegate.cli.parse.kept_local.local_only import LocalOnly
@@ -113,9 +113,8 @@ def parse(
         check_single(len(formats), "formats")
     run_mode = None if mode is None else MODES[mode]
     fields = {**fields, **fields_for_inputs(paths, run_mode)}
-    previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        with output_folder(output) as folder, open_manifest(folder, report.note) as manifest:
+        with stopping_like_ctrl_c(), output_folder(output) as folder, open_manifest(folder, report.note) as manifest:
             finder = Finder(manifest, settings.data_dir, report.failed, report.note, exclude)
             inputs = finder.find(paths, stdin_name)
             finder.warn_of_named_keys()
@@ -146,6 +145,7 @@ def parse(
                 simulator=simulator,
                 dry_run=dry_run,
                 upload_local=upload_local,
+                has_output_folder=output is not None,
             ) as run:
                 if not inputs:  # The jobs of the files that are left out or gone had to be tagged or withdrawn first.
                     raise RequestRejected(NO_INPUTS)
@@ -161,8 +161,6 @@ def parse(
         sentences = ["Interrupted.", str(outcome), "Run the same command to resume; nothing is paid twice."]
         report.note(" ".join(filter(None, sentences)))
         raise click.exceptions.Exit(130) from None
-    finally:
-        signal.signal(signal.SIGTERM, previous)
     if not report.is_success:
         raise click.exceptions.Exit(1)
 

@@ -15,6 +15,7 @@ from parsegate.cli.discrepancies import advise_on_discrepancies, count_discrepan
 from parsegate.cli.parse.decisions.actions import Action
 from parsegate.cli.parse.decisions.outdated_results import note_version
 from parsegate.cli.parse.jobs.cancelling import unfinished_jobs
+from parsegate.cli.parse.jobs.claims import Claim
 from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.jobs.interruption import Interruption, uninterrupted
 from parsegate.cli.parse.jobs.runner import Runner, Steps
@@ -47,6 +48,7 @@ def plan_run(
     simulator: bool,
     dry_run: bool,
     upload_local: bool = False,
+    has_output_folder: bool = False,
 ) -> Iterator[PlannedRun]:
     """Open a server, make the plan, and withdraw the earlier jobs that it does not need. Raises as `open_server`.
 
@@ -60,7 +62,8 @@ def plan_run(
         plan = make_plan(server, earlier)
         earlier.apply_plan(plan)
         _protect_price(server, plan, earlier, report, dry_run=dry_run)
-        run = PlannedRun(server, plan, earlier, settings, report, servers)
+        claim = Claim.of(manifest, has_output_folder=has_output_folder)
+        run = PlannedRun(server, plan, earlier, claim, settings, report, servers)
         try:
             yield run
         except KeyboardInterrupt:
@@ -91,6 +94,7 @@ class PlannedRun:
     server: Server
     plan: Plan
     earlier: EarlierJobs
+    _claim: Claim
     _settings: Settings
     _report: Report
     _servers: contextlib.ExitStack
@@ -116,7 +120,7 @@ class PlannedRun:
 
     def carry_out(self, steps: Steps, report: Report) -> Cost:
         """Run the tasks and wait for their bills. Return the cost, and say what it leaves out or did not expect."""
-        self._runner = Runner(self.server, steps, report, self._handle_stall)
+        self._runner = Runner(self.server, steps, self._claim, report, self._handle_stall)
         with report.progress("Parsing", len(self.plan.decisions)):
             jobs = self._runner.run(self.plan.decisions, self.earlier.continued)
         if stuck := sum(job.is_running for job in jobs):
@@ -139,7 +143,7 @@ class PlannedRun:
         try:
             # Without retries, because Ctrl-C is ignored meanwhile.
             with connect(self._settings, max_retries=0) as client:
-                interruption = Interruption(client, manifest, self.plan, resubmitted)
+                interruption = Interruption(client, manifest, self._claim, self.plan, resubmitted)
                 interruption.cancel_jobs()
         except ParsegateError as error:
             return f"Its unsent jobs could not be cancelled: {error} {CANCEL_LATER}"

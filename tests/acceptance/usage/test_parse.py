@@ -6,7 +6,10 @@ import os
 import re
 import shutil
 import signal
+import subprocess
+import sys
 import threading
+from contextlib import suppress
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -17,12 +20,12 @@ import httpx
 import pytest
 
 from domain.config.sources import USERS_LOCK_FILE
-from tests.support.commands.parse import at_noon, job_states, parse, pdf, real
+from tests.support.commands.parse import PARSEGATE, at_noon, job_states, jobs_created, parse, pdf, real
 from tests.support.commands.parse_fixtures import in_tmp_path, shared_site, simulator, site
 from tests.support.provider.other_provider import serve_other_provider
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.samples.mixed_pdfs import mixed_pdf
-from tests.support.system.processes import Program
+from tests.support.system.processes import Program, environment_without_settings
 from tests.support.system.servers import free_port
 from tests.support.waiting import until
 
@@ -331,6 +334,40 @@ def test_an_interrupted_run_resumes_without_duplicates(stop, simulator, start_pr
     cancelled = re.search(r"Cancelled (\d+) unsent", run.output)  # Ctrl-C cancels what is not sent yet.
     assert job_states() == ["cancelled"] * (int(cancelled[1]) if cancelled else 0) + ["completed"] * 8
     assert (len(results()), httpx.get(stats).json()["jobs_created"]) == (8, 8)
+
+
+PRO_JOBS_AT_ONCE = 20
+IN_TERMINAL = """
+import os, signal, sys
+signal.signal(signal.SIGHUP, signal.SIG_DFL)
+os.login_tty(os.open(sys.argv[1], os.O_RDWR))
+os.execv(sys.argv[2], sys.argv[2:])
+"""
+
+
+def test_closing_the_terminal_cancels_the_unsent_jobs(simulator):
+    files = PRO_JOBS_AT_ONCE + 3
+    for number in range(files):
+        pdf(f"in/{number}.pdf")
+    httpx.put(f"{simulator.base_url}/_sim/pause").raise_for_status()
+    window, terminal = os.openpty()
+    os.set_blocking(window, False)
+    command = [sys.executable, "-c", IN_TERMINAL, os.ttyname(terminal), PARSEGATE, "parse", "in", "-o", "out"]
+
+    def is_waiting():
+        with suppress(BlockingIOError):
+            os.read(window, 1 << 16)
+        return jobs_created(simulator) == PRO_JOBS_AT_ONCE and len(job_states()) == files
+
+    environment = environment_without_settings() | real(simulator) | {"TERM": "xterm"}
+    with subprocess.Popen(command, env=environment) as run:
+        try:
+            until(is_waiting, 120)
+        finally:
+            os.close(terminal)
+            os.close(window)
+
+    assert (run.returncode, job_states().count("cancelled"), jobs_created(simulator)) == (130, 3, PRO_JOBS_AT_ONCE)
 
 
 @pytest.mark.parametrize("then", ["simulator", "provider"])

@@ -122,7 +122,7 @@ def requests_without_path_ids(other, content):
 def paths_of(template, owner):
     """Every path that a route template has for a user's data."""
     others = {"name": [owner.artifact], "number": ["1"], "kind": ["markdown"], "about": owner.ids["file_id"]}
-    values = {"token_id": [str(uuid4())], "letter_id": ["1"], "digest": ["0"], **others, **owner.ids}
+    values = {"token_id": [str(uuid4())], "letter_id": ["1"], "digest": ["0"], "claim": ["a"], **others, **owner.ids}
     names = PARAMETER.findall(template)
     assert set(names) <= set(values), f"Give the other users some data for {template}."
     pattern = PARAMETER.sub("{}", template)

@@ -1,6 +1,9 @@
 """Ctrl-C, a restart of the server during a run, and a selection of pages over a paid result."""
 
+import os
 import re
+import signal
+from contextlib import contextmanager
 from pathlib import Path
 
 import httpx
@@ -21,6 +24,16 @@ from tests.integration.local_mode.installation import (
 
 def states(site):
     return sorted(job["state"] for job in site.jobs())
+
+
+@contextmanager
+def handling_sighup(handler):
+    """Start a command as a shell or ``nohup`` would, however the tests were started."""
+    before = signal.signal(signal.SIGHUP, handler)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGHUP, before)
 
 
 def press_ctrl_c(*_):
@@ -118,6 +131,111 @@ def test_ctrl_c_leaves_a_job_for_which_another_folder_waits(spending, site):
             patch.setattr(runner.Runner, "_wait_for_rest", press_ctrl_c)
             site.parse(status=130)
     site.assert_bought(content)
+
+
+def leave_waiting(site, folder, *, stop=False):
+    """Run into a folder without budget. With `stop`, press Ctrl-C while the run waits."""
+    with pytest.MonkeyPatch.context() as patch:
+        if stop:
+            patch.setattr(runner.Runner, "_wait_for_rest", press_ctrl_c)
+        return site.command("parse", "in", "-o", folder, status=130 if stop else 1)
+
+
+def withdraw(site, folder, how):
+    if how == "Ctrl-C":
+        return leave_waiting(site, folder, stop=True)
+    return site.command("jobs", "cancel", "--folder", folder)
+
+
+@pytest.mark.parametrize("is_retry", [False, True], ids=["first job", "retry"])
+@pytest.mark.parametrize("how", ["Ctrl-C", "jobs cancel"])
+@pytest.mark.parametrize("folders", [("first", "second"), ("second", "first")], ids=str)
+def test_the_last_folder_to_withdraw_cancels_the_job(spending, site, folders, how, is_retry):
+    content = write("in/a.pdf")
+    with site.budget(0):
+        if is_retry:
+            leave_waiting(site, "first", stop=True)
+        leave_waiting(site, "first")
+        leave_waiting(site, "second")
+
+        for _ in range(2):
+            withdraw(site, folders[0], how)
+            assert "deferred" in states(site)
+        withdraw(site, folders[1], how)
+
+    site.assert_nothing_was_sent()
+    for folder in folders:
+        site.command("parse", "in", "-o", folder)
+    site.assert_bought(content)
+
+
+@pytest.mark.parametrize("how", ["Ctrl-C", "jobs cancel"])
+def test_the_advised_command_cancels_a_job_that_another_folder_claims(spending, any_site, how):
+    write("in/a.pdf")
+    with any_site.budget(0):
+        leave_waiting(any_site, "first")
+        leave_waiting(any_site, "second")
+        advice = re.search(r"'parsegate (jobs cancel .*?)'", withdraw(any_site, "first", how).output)
+        assert states(any_site) == ["deferred"]
+
+        any_site.command(*advice[1].split())
+
+    any_site.assert_nothing_was_sent()
+
+
+def test_a_folder_that_resumes_has_its_claim_again(spending, site):
+    content = write("in/a.pdf")
+    with site.budget(0):
+        leave_waiting(site, "first")
+        leave_waiting(site, "second", stop=True)
+        leave_waiting(site, "second")
+        leave_waiting(site, "first", stop=True)
+    site.assert_bought(content)
+
+
+def test_a_job_is_cancelled_once_both_folders_exclude_its_file(spending, site):
+    write("in/a.pdf")
+    with site.budget(0):
+        leave_waiting(site, "first")
+        leave_waiting(site, "second")
+        for folder, state in (("first", "deferred"), ("second", "cancelled")):
+            site.command("parse", "in", "-o", folder, "--exclude", "a.pdf", status=1)
+            assert states(site) == [state]
+    site.assert_nothing_was_sent()
+
+
+def test_an_ended_run_without_a_folder_keeps_no_job_on_the_commands_own_server(spending, site):
+    site.is_own_server = True
+    write("in/a.pdf")
+    with site.budget(0):
+        site.command("parse", "in/a.pdf", status=1)
+        leave_waiting(site, "out", stop=True)
+    site.assert_nothing_was_sent()
+
+
+def test_a_job_has_a_limited_number_of_well_formed_claims(site, monkeypatch):
+    monkeypatch.setattr("models.jobs.claims.MAX_CLAIMS", 2)
+    write("a.pdf")
+    job_id = site.submit("a.pdf")
+
+    answers = [site.http.put(f"/v1/documents/{job_id}/claims/{claim}") for claim in ("a", "a", "b c", "b", "c")]
+
+    assert [answer.status_code for answer in answers] == [204, 204, 422, 204, 409]
+    assert site.job(job_id)["claims"] == ["a", "b"]
+
+
+@pytest.mark.parametrize("command", [("parse", "in", "-o", "out"), ("compare", "in", "-o", "report.html")])
+def test_sighup_cancels_like_ctrl_c(any_site, contents, command):
+    with handling_sighup(signal.SIG_DFL), stopping(AssertionError, first=lambda: signal.raise_signal(signal.SIGHUP)):
+        any_site.command(*command, status=130)
+    assert set(states(any_site)) == {"cancelled"}
+    any_site.assert_nothing_was_sent()
+
+
+def test_under_nohup_a_run_goes_on(site, contents):
+    with handling_sighup(signal.SIG_IGN), before_submission(2, lambda: os.kill(os.getpid(), signal.SIGHUP)):
+        site.parse()
+    site.assert_bought(*contents)
 
 
 def test_ctrl_c_at_the_price_cancels_what_an_earlier_run_left_waiting(spending, any_site, contents, monkeypatch):

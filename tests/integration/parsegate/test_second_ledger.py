@@ -109,7 +109,7 @@ def test_a_local_run_in_another_directory_keeps_its_file_local_until_it_is_bough
 
 
 def test_submit_to_a_local_server_keeps_its_file_local_in_other_directories_too(folders):
-    with folders.up("b", PARSEGATE_MODE="local") as server:
+    with folders.up("b", PARSEGATE_MODE="local", LLAMA_CLOUD_API_KEY="") as server:
         server.ready_url()
         run(folders.settings, "submit", "../letter.pdf").check_returncode()
 

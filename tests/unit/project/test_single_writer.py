@@ -17,7 +17,7 @@ TABLES = {"Job": Job, "Attempt": Attempt, "History": History}
 SHARED_COLUMNS = {
     "Job": {
         *("due_at", "tries", "message", "message_code", "waits_for", "estimate"),  # scheduling
-        *("has_webhooks", "reader_format", "reader_finished", "warnings"),
+        *("has_webhooks", "reader_format", "reader_finished", "warnings", "claims"),
         *("erased_at", "user_metadata", "callback_url", "options", "partial_bytes", "tags"),  # erasure
         *("replaced_by", "replaced_filename", "simulated"),  # marks on earlier jobs, by a correction or an upgrade
     },

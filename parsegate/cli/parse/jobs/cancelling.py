@@ -12,9 +12,10 @@ from pathlib import Path
 import click
 
 from domain.errors import RequestRejected
-from domain.job.states import JobState
+from domain.job.states import UNSENT, JobState
 from domain.job.transitions import WAS_UPLOADED
 from parsegate.cli.budget_time import format_budget_time
+from parsegate.cli.parse.jobs.claims import Claim, advise_cancelling
 from parsegate.cli.parse.record.manifest import STATE_FOLDER, Entry, Manifest, open_manifest
 from parsegate.cli.parse.report.progress import count
 from parsegate.cli.parse.server.interface import UNFINISHED_STATES
@@ -48,15 +49,24 @@ def entries_by_job(manifest: Manifest, jobs: Iterable[Job]) -> dict[Job, list[En
 
 
 def jobs_of_folder(client: Client, folder: Path) -> Iterator[str]:
-    """Yield the unfinished jobs that only this output folder waits for. Raises `RequestRejected` for another folder."""
+    """Withdraw an output folder's claims, and yield the unfinished jobs that nobody else waits for.
+
+    Raises:
+        RequestRejected: it is not an output folder.
+    """
     if not (folder / STATE_FOLDER).is_dir():
         raise RequestRejected(f"{folder} is not an output folder of 'parsegate parse'.")
     note = partial(click.echo, err=True)
     with open_manifest(folder, note) as manifest:
         jobs = entries_by_job(manifest, unfinished_jobs(client))
+    claim = Claim.of(manifest)
     for job in jobs:
-        if Job.from_json(client.job(job.job_id).raw).joined_by is not None:
-            note(f"{job.job_id} stays, because another output folder or caller waits for it.")
+        current = claim.withdraw(client, Job.from_json(client.job(job.job_id).raw))
+        if claim.is_shared(current) and current.state in UNSENT:
+            advice = advise_cancelling([job.job_id])
+            note(f"{job.job_id} stays, because another output folder or caller waits for it. {advice}")
+        elif claim.is_shared(current):
+            note(f"{job.job_id} stays, because work has begun.")
         else:
             yield job.job_id
 

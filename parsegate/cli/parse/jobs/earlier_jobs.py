@@ -20,6 +20,7 @@ from parsegate.cli.parse.decisions.actions import Action, Decision
 from parsegate.cli.parse.inputs.excluded_files import Excluded
 from parsegate.cli.parse.jobs import cancelling
 from parsegate.cli.parse.jobs.cancelling import Withdrawal
+from parsegate.cli.parse.jobs.claims import Claim
 from parsegate.cli.parse.jobs.job_requests import Jobs
 from parsegate.cli.parse.plan.planner import Plan, Task
 from parsegate.cli.parse.record.manifest import Entry, Manifest
@@ -52,6 +53,7 @@ class EarlierJobs:
         self.background: list[Job] = []
         self._server = server
         self._host = server.host
+        self._claim = Claim.of(manifest)
         self._report = report
         self._dry_run = dry_run
         self._excluded = Excluded(excluded)
@@ -176,9 +178,11 @@ class EarlierJobs:
             return None
 
     def _cancel_unless_needed(self, job: Job) -> Withdrawal | None:
-        if job.joined_by is not None and not self._is_of_any_command(job):
-            return None
         client = self._server.client
+        if not self._dry_run:
+            job = self._claim.withdraw(client, job)
+        if self._claim.is_shared(job) and not self._is_of_any_command(job):
+            return None
         if not self._dry_run:
             job = Job.from_json(cancelling.cancel_if_unsent(client, job.job_id).raw)
             if job.state is not JobState.CANCELLED:

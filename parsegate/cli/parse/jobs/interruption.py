@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import signal
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
+from typing import Final
 
 from domain.job.callers import Caller
 from domain.job.states import UNSENT, JobState
 from parsegate.cli.parse.jobs.cancelling import Withdrawal, cancel_if_unsent, entries_by_job, unfinished_jobs
+from parsegate.cli.parse.jobs.claims import Claim, advise_cancelling
 from parsegate.cli.parse.plan.planner import Plan
 from parsegate.cli.parse.record.manifest import Manifest
 from parsegate.cli.parse.report.progress import count
 from parsegate.cli.parse.server.records import Job
 from parsegate_client import Client, NotFound
+
+_OUTPUT_DESCRIPTORS: Final = (1, 2)
 
 
 @dataclass
@@ -27,6 +32,7 @@ class Interruption:
 
     client: Client
     manifest: Manifest
+    claim: Claim
     plan: Plan
     resubmitted: Collection[str]
     withdrawals: list[Withdrawal] = field(default_factory=list)
@@ -36,18 +42,20 @@ class Interruption:
         """Raises the client's errors. A submission may arrive meanwhile, so this repeats until it finds nothing."""
         while True:
             self._remaining = self._unfinished_jobs()
-            cancelled = [self._cancel(job) for job in self._remaining if self._may_cancel(job)]
+            cancelled = [self._cancel(job) for job in self._remaining if job.state in UNSENT]
             if not any(cancelled):
                 return
 
     def describe(self) -> str:
         """Say what was cancelled, and what goes on."""
         sentences = [f"Cancelled {count(len(self.withdrawals), 'unsent job')}."]
-        waiting = sum(job.state in UNSENT for job in self._remaining)
-        if started := len(self._remaining) - waiting:
+        waiting = [job.job_id for job in self._remaining if job.state in UNSENT]
+        if started := len(self._remaining) - len(waiting):
             sentences.append(f"Not cancelled, because work has begun: {count(started, 'job')}.")
         if waiting:
-            sentences.append(f"Not cancelled, because another caller waits: {count(waiting, 'job')}.")
+            jobs = count(len(waiting), "job")
+            sentences.append(f"Not cancelled, because another caller waits, such as another output folder: {jobs}.")
+            sentences.append(advise_cancelling(waiting))
         return " ".join(sentences)
 
     def _unfinished_jobs(self) -> list[Job]:
@@ -60,13 +68,13 @@ class Interruption:
         job_ids.update(decision.job.job_id for decision in self.plan.decisions.values() if decision.job is not None)
         return [job for job in jobs if job.job_id in job_ids]
 
-    def _may_cancel(self, job: Job) -> bool:
-        if job.state not in UNSENT or job.requested_by == Caller.OTHER:
-            return False
-        return job.joined_by is None or (job.job_id in self.resubmitted and job.is_only_for_commands)
-
     def _cancel(self, job: Job) -> bool:
+        """Withdraw the run's claim on an unsent job. Return whether that cancelled the job."""
         try:
+            job = self.claim.withdraw(self.client, job)
+            is_shared = self.claim.is_shared(job, is_resubmitted=job.job_id in self.resubmitted)
+            if is_shared or job.requested_by == Caller.OTHER:
+                return False
             after = Job.from_json(cancel_if_unsent(self.client, job.job_id).raw)
         except NotFound:
             return False  # It was deleted.
@@ -77,10 +85,38 @@ class Interruption:
 
 
 @contextlib.contextmanager
+def stopping_like_ctrl_c() -> Iterator[None]:
+    """Make SIGTERM and a closed terminal raise `KeyboardInterrupt`. Under ``nohup``, SIGHUP stays ignored."""
+    terminals = [descriptor for descriptor in _OUTPUT_DESCRIPTORS if os.isatty(descriptor)]
+
+    def hang_up(*_: object) -> None:
+        signal.signal(signal.SIGHUP, signal.SIG_IGN)  # The shell sends one, and then the kernel another.
+        # A write to a closed terminal fails, and its error would take the place of the interruption.
+        with open(os.devnull, "w") as nowhere:
+            for descriptor in terminals:
+                if not os.isatty(descriptor):
+                    os.dup2(nowhere.fileno(), descriptor)
+        raise KeyboardInterrupt
+
+    is_under_nohup = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
+    with (
+        _handling(signal.SIGTERM, signal.default_int_handler),
+        _handling(signal.SIGHUP, signal.SIG_IGN if is_under_nohup else hang_up),
+    ):
+        yield
+
+
+@contextlib.contextmanager
 def uninterrupted() -> Iterator[None]:
-    """Ignore Ctrl-C, which people press more than once."""
-    previous = signal.signal(signal.SIGINT, signal.SIG_IGN)
+    """Ignore Ctrl-C, which people press more than once, and the terminal that they close afterwards."""
+    with _handling(signal.SIGINT, signal.SIG_IGN), _handling(signal.SIGHUP, signal.SIG_IGN):
+        yield
+
+
+@contextlib.contextmanager
+def _handling(number: signal.Signals, handler: Callable[..., object] | signal.Handlers) -> Iterator[None]:
+    previous = signal.signal(number, handler)
     try:
         yield
     finally:
-        signal.signal(signal.SIGINT, previous)
+        signal.signal(number, previous)

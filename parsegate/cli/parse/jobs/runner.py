@@ -15,6 +15,7 @@ from domain.job.states import RUNNING, JobState
 from domain.settings import Mode
 from parsegate.cli.connection import describe_error
 from parsegate.cli.formatting import sentence
+from parsegate.cli.parse.jobs.claims import Claim
 from parsegate.cli.parse.jobs.job_requests import Copied, Unchanged
 from parsegate.cli.parse.plan.planner import Task
 from parsegate.cli.parse.report.progress import Report, count, describe_wait
@@ -69,7 +70,10 @@ class Runner:
         check_disks: raises if the server's disk is full.
     """
 
-    def __init__(self, server: Server, jobs: Steps, report: Report, check_disks: Callable[[], None]) -> None:
+    def __init__(
+        self, server: Server, jobs: Steps, claim: Claim, report: Report, check_disks: Callable[[], None]
+    ) -> None:
+        self._claim = claim
         self._check_disks = check_disks
         self._disk_check_at = time.monotonic() + DISK_CHECK_S
         self._server, self._client, self._jobs, self._report = server, server.client, jobs, report
@@ -95,7 +99,7 @@ class Runner:
         for thread in self._threads:
             thread.start()
         try:
-            self._complete(self._jobs.start, tasks)
+            self._complete(self._start, tasks)
             # A task that failed may have a job all the same.
             self._fetch({task.job_id for task in tasks if task.is_new and task.job_id} - self._counted.keys())
             self._wait_for_rest()
@@ -117,6 +121,11 @@ class Runner:
         for thread in self._threads:
             if thread.is_alive():
                 thread.join(max(deadline - time.monotonic(), 0))
+
+    def _start(self, task: Task) -> Job:
+        job = self._jobs.start(task)
+        self._claim.add(self._client, job)
+        return job
 
     def _complete(self, step: Step, tasks: Iterable[Task]) -> None:
         """Take a step for each task, and follow its job until that has ended or is deferred."""

@@ -568,6 +568,7 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "uploaded": False,
         "requested_by": "other",
         "joined_by": None,
+        "claims": None,
         "kept_until": None,
         "credits": 0,
         "usd": 0,
