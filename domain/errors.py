@@ -255,6 +255,9 @@ TRANSIENT_FAILURES = {
 }
 """Failure reasons that allow one more attempt."""
 
+SIMULATOR_NO_OCR = "the simulator does not OCR"
+"""Part of the simulator's error for a page or a job that failed because it is a scan."""
+
 
 def failure_reason(text: str | None) -> str:
     """Return the known reason in a provider job's `error_message`, or ``UNKNOWN``."""

@@ -1,7 +1,8 @@
-"""Accept the ways in which people spell a name from a fixed list, such as a tier, a mode or a state."""
+"""Accept the ways in which people spell a name from a fixed list, such as a tier, and find near matches."""
 
 from __future__ import annotations
 
+import difflib
 import re
 import unicodedata
 from collections.abc import Iterable
@@ -19,6 +20,8 @@ _BOOLEANS: Final = {
     **dict.fromkeys(("false", "no", "off", "0", "f", "n"), False),
 }
 _MAX_CHARS: Final = 100
+_MIN_SIMILARITY: Final = 0.65
+"""Low enough for one wrong letter in a name of three."""
 
 
 def canonical_name(value: _T, names: Iterable[str]) -> _T | str:
@@ -36,6 +39,19 @@ def spelled_as(names: Iterable[str]) -> BeforeValidator:
     """Return a pydantic validator that applies `canonical_name`."""
     known = tuple(names)
     return BeforeValidator(lambda value: canonical_name(value, known))
+
+
+def near_match(name: str, known: Iterable[str]) -> str | None:
+    """Return the known name that a person most likely meant, or None if none is similar."""
+    by_folded = {_fold(each): each for each in sorted(known)}
+    matches = difflib.get_close_matches(_fold(name[:_MAX_CHARS]), by_folded, n=1, cutoff=_MIN_SIMILARITY)
+    return by_folded[matches[0]] if matches else None
+
+
+def spelling_advice(name: str, known: Iterable[str]) -> str:
+    """Return a sentence about a name that matches nothing, with its near match if it has one."""
+    match = near_match(name, known)
+    return "Check the spelling, including upper and lower case." if match is None else f"Did you mean {match!r}?"
 
 
 def parse_boolean(text: str) -> bool:

@@ -13,6 +13,7 @@ from uuid import UUID
 
 from domain.errors import (
     PERMANENT_FAILURES,
+    SIMULATOR_NO_OCR,
     TRANSIENT_FAILURES,
     CredentialRefused,
     DocumentRefused,
@@ -33,7 +34,6 @@ from domain.result.artifacts import has_links
 from llamaparse.adapter_result import LlamaParseResult
 from llamaparse.client import LlamaParseClient, follow_pages
 from llamaparse.expansions import COST, Expansions, ResultRequest
-from llamaparse.identity import SIMULATOR_NO_OCR
 from llamaparse.provider import Forbidden, Gate, JobRequest, JobStatus, Missing, ProviderJob, Tags, Unsearchable, Upload
 from llamaparse.result_body import FullResult
 from llamaparse.schemas import Job, JobPage, ParseRequest, ParseResult, WebhookConfiguration

@@ -12,8 +12,6 @@ from domain.config.proxies import Proxies
 from parsegate.egress.transport import DeadlineTransport
 
 SIMULATOR_HEADER: Final = "Parsegate-Simulator"
-SIMULATOR_NO_OCR: Final = "the simulator does not OCR"
-"""Part of the simulator's error for a page or a job that failed because it is a scan."""
 PROBE_HEADER: Final = "Parsegate-Probe"
 """The simulator neither counts a request with this header nor applies a fault to it."""
 PROBE_PATH: Final = "/api/v2/parse/versions"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from domain.errors import TRANSIENT_FAILURES
+from domain.errors import SIMULATOR_NO_OCR, TRANSIENT_FAILURES
 
 _ADVICE: Final = {
     "UNKNOWN": "Retry the job. If LlamaParse fails it again, try another tier, or save the file again as a PDF.",
@@ -15,6 +15,6 @@ _ADVICE: Final = {
 def with_advice(message: str | None, reason: str | None) -> str | None:
     """Add what to do to a failure of the provider that does not say so, such as ``INTERNAL_ERROR``."""
     advice = _ADVICE.get(reason or "")
-    if message is None or advice is None:
+    if message is None or advice is None or SIMULATOR_NO_OCR in message:
         return message
     return f"{message.rstrip('.')}. {advice}"

@@ -16,7 +16,7 @@ from domain.errors import RequestRejected
 from domain.job.states import JobState
 from domain.money.budgets import Period, Window, window_at
 from gateway.dashboard.fields import parse_choice
-from gateway.dashboard.form_errors import REVERSED_PERIOD, FieldChecks
+from gateway.dashboard.form_errors import REVERSED_PERIOD, FieldChecks, only_field
 from gateway.dashboard.frame import Page, text_params
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.paging import Paging
@@ -29,6 +29,7 @@ from gateway.dashboard.spending import (
     groupings_for,
     parse_grouping,
 )
+from gateway.dashboard.tenant_filter import parse_reach
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.threads import run_in
@@ -176,7 +177,9 @@ def _form(params: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> di
 
 
 def _usage_filter(windows: list[Window], params: Mapping[str, str], viewer: Viewer) -> UsageFilter:
-    return UsageFilter(windows[0].starts_at, windows[-1].ends_at, viewer.reach.narrowed_to(params["tenant"] or None))
+    with only_field("tenant"):
+        reach = parse_reach(params["tenant"], viewer)
+    return UsageFilter(windows[0].starts_at, windows[-1].ends_at, reach)
 
 
 def _parse_date(label: str, text: str) -> date:

@@ -7,13 +7,12 @@ from datetime import datetime
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from domain.errors import PERMANENT_FAILURES
+from domain.errors import PERMANENT_FAILURES, SIMULATOR_NO_OCR
 from domain.job.failure_advice import with_advice
 from domain.job.states import JobState
 from gateway.http.chat_messages import CHAT_MESSAGE, UNREADABLE, chat_message
 from gateway.http.problems import STATUS_BY_REASON, Problem
 from gateway.ocr.budget_message import NO_CREDITS, OVER_THE_LIMIT, budget_message
-from llamaparse.identity import SIMULATOR_NO_OCR
 from models.jobs.waiting_callers import NO_BUDGET
 from models.tables import Job
 

@@ -12,6 +12,7 @@ from typing import Any, Final, Self
 
 import msgspec
 
+from domain.errors import SIMULATOR_NO_OCR
 from domain.job.coverage import result_provenance
 from domain.job.documents import ParsedPage
 from domain.job.fallback import has_mock_pages
@@ -27,7 +28,6 @@ from domain.result.stored import pages_of
 from gateway.http.literal_pages import is_literal_page
 from gateway.http.problems import Problem
 from gateway.ocr.model_names import Model
-from llamaparse.identity import SIMULATOR_NO_OCR
 from models.storage.completeness import completeness_of
 from models.storage.result_archive import ResultArchive, open_archive
 from models.storage.results import read_pages

@@ -20,6 +20,7 @@ from domain.ids import CallerId, external_id, internal_id, token_digest
 from domain.job.submission import DEFAULT_TENANT, NO_USER
 from domain.reach import EVERYTHING, Reach
 from models.admin.audit_log import OPERATOR, ChangeKind, record_change
+from models.admin.unknown_names import describe_unknown_token
 from models.db.database import reading, transaction
 from models.service_tables import Token
 from models.tenants.closure import check_not_being_deleted
@@ -256,7 +257,7 @@ def get_token_by_name(name: str) -> Token:
     with reading():
         row: Token | None = Token.get_or_none(Token.name == name)
     if row is None:
-        raise NotFound(f"No token is named {name!r}.")
+        raise NotFound(describe_unknown_token(name))
     return row
 
 

@@ -34,7 +34,7 @@ from models.money.backfill import backfill_windows
 from models.money.budget_rows import find_budgets, store_inherited
 from models.money.ledger import lock_exclusively, open_window
 from models.service_tables import Token
-from models.tables import Budget, BudgetWindow, Document, Job
+from models.tables import Budget, BudgetWindow, Job
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
@@ -345,28 +345,6 @@ def _get_row(key: BudgetKey) -> Budget:
 def _applies(row: Budget) -> bool:
     """False for a budget that was removed and inherits no limit. Its row only keeps counting."""
     return not row.inherited or row.amount is not None
-
-
-def is_known_subject(key: BudgetKey) -> bool:
-    """Return whether any token or job belongs to the budget's subject. False suggests a mistyped name."""
-    subject = key.internal_subject
-    queries: Sequence[Any]
-    match key.scope:
-        case BudgetScope.GLOBAL | BudgetScope.EACH_TENANT | BudgetScope.EACH_USER:
-            return True
-        case BudgetScope.TENANT:
-            queries = Token.select().where(Token.tenant == subject), Job.select().where(Job.tenant == subject)
-        case BudgetScope.USER:
-            tokens = Token.select().where(Token.user_id == subject)
-            documents = Document.select().where(Document.user_id == subject)
-            if key.tenant:
-                tokens = tokens.where(Token.tenant == key.tenant)
-                documents = documents.where(Document.tenant == key.tenant)
-            queries = tokens, documents
-        case BudgetScope.TOKEN:
-            queries = (Token.select().where(Token.name == subject),)
-    with reading():
-        return any(query.exists() for query in queries)
 
 
 def find_ended_tokens(keys: Sequence[BudgetKey], now: datetime) -> set[BudgetKey]:

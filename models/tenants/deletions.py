@@ -11,6 +11,7 @@ from domain.errors import NotFound, RequestRejected
 from domain.ids import DEFAULT_TENANT
 from models.admin.audit_log import ChangeKind, record_change
 from models.admin.tokens import revoke_token
+from models.admin.unknown_names import describe_unknown_tenant
 from models.db.database import advisory_lock, reading, transaction
 from models.service_tables import TenantDeletion, Token
 from models.tenants.closure import is_being_deleted
@@ -51,7 +52,7 @@ def check_deletable(tenant: str) -> None:
 def check_exists(tenant: str) -> None:
     """Raise `NotFound` for a name that was never used."""
     if tenant != DEFAULT_TENANT and find_deletion(tenant) is None and not has_existed(tenant):
-        raise NotFound(f"No tenant is named {tenant[:80]!r}. Check the spelling, including upper and lower case.")
+        raise NotFound(describe_unknown_tenant(tenant))
 
 
 def open_deletion(tenant: str, *, initiator: str, now: datetime) -> None:

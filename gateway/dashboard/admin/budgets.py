@@ -36,8 +36,9 @@ from gateway.http.threads import run_in
 from gateway.resource import requires
 from gateway.v1.money.budget import BudgetResource, find_default
 from models.admin.tokens import TokenScope
+from models.admin.unknown_names import budget_note
 from models.jobs.budget_waits import count_waiting_for
-from models.money.budgets import find_balances, get_balance, is_known_subject
+from models.money.budgets import find_balances, get_balance
 from models.money.new_budgets import check_new_limit, format_limit
 
 FIELDS: Final = ("scope", "subject", "tenant", "period", "limit", "extra", "until")
@@ -72,7 +73,9 @@ class _BudgetForm(Page, ABC):
         """Make the change. Return the query with which the list of budgets confirms it."""
         body = await run_in(self._pool, lambda: self._request_body(req, fields, self._clock()))
         key = await self._budgets.apply(body, bearer_of(req))
-        return {"done": "budget" if await run_in(self._pool, is_known_subject, key) else "budget_unused"}
+        if await run_in(self._pool, budget_note, key) is None:
+            return {"done": "budget"}
+        return {"done": "budget_unused", "budget": str(key)}
 
     @abstractmethod
     def _loader(self, req: falcon.asgi.Request, fields: Mapping[str, str]) -> PageLoader:
@@ -117,6 +120,7 @@ class EditBudgetPage(_BudgetForm):
                 "waiting": count_waiting_for(balance.key, viewer.reach),
                 "fields": {"limit": format_limit(balance), **fields},
                 "changed": f"{formatter.time(balance.changed_at)} by {balance.changed_by}",
+                "unused_note": budget_note(balance.key),
                 "period": balance.key.period,
                 "default": find_default(balance.key, formatter.now, formatter.zone),
                 "may_remove": not balance.is_inherited and balance.key != GLOBAL_DAY,

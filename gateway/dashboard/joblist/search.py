@@ -13,6 +13,7 @@ from domain.spelling import canonical_name
 from domain.time_ranges import BOUND_HINT, parse_bound
 from gateway.dashboard.form_errors import REVERSED_PERIOD, FieldChecks, InvalidFields
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.tenant_filter import parse_reach
 from models.jobs.listing import JobFilter
 from models.jobs.unresolved import UNSUCCESSFUL
 
@@ -36,11 +37,13 @@ def job_filter(search: Mapping[str, str], viewer: Viewer, formatter: Formatter) 
         until = _bound(search, "until", formatter)
     with checks.field("budget"):
         budget = parse_budget_key(search["budget"]) if search["budget"] else None
+    with checks.field("tenant"):
+        reach = parse_reach(search["tenant"], viewer)
     checks.finish()
     if since is not None and until is not None and until <= since:
         raise InvalidFields({"until": REVERSED_PERIOD})
     return JobFilter(
-        reach=viewer.reach.narrowed_to(search["tenant"] or None),
+        reach=reach,
         states=states,
         latest=search["state"] == UNRESOLVED,
         is_sent=is_sent,

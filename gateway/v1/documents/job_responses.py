@@ -47,6 +47,7 @@ from gateway.http.responses import (
     UsdSoFar,
     Warnings,
 )
+from gateway.v1.unknown_tenant import UnknownTenantNote
 from models.jobs.attempts import find_settled_and_uploaded
 from models.jobs.visibility import hidden_jobs, without_hidden_jobs
 from models.money.job_savings import saved_by_job
@@ -317,6 +318,7 @@ class JobListResponse(ResponseModel):
     items: list[JobResponse]
     next_cursor: str | None
     deleted_job_ids: Omittable[list[Id]] = None
+    note: UnknownTenantNote = None
 
 
 def job_response(job: Job, settings: Settings, reach: Reach) -> JobResponse:

@@ -58,6 +58,7 @@ from gateway.v1.documents.submission import (
     split_tags,
     text_size,
 )
+from gateway.v1.unknown_tenant import add_tenant_note
 from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction
 from models.jobs.corrections import Corrects
@@ -114,6 +115,8 @@ class Documents(Resource):
             items=await run_in(self._pool, job_responses, page, self._settings, filters.reach),
             next_cursor=encode_cursor(page[-1]) if len(found) > limit else None,
         )
+        if not page:
+            await run_in(self._pool, add_tenant_note, response, filters.reach)
         if filters.id_prefix is not None:
             matches = await run_in(self._pool, find_by_id_prefix, filters.id_prefix, filters.reach)
             response.deleted_job_ids = [job.job_id for job in matches if job.document.deleted_at is not None]

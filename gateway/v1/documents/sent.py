@@ -16,6 +16,7 @@ from gateway.http.threads import run_in
 from gateway.openapi.description import json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.filters import CURSOR, TENANT, encode_position, parse_cursor, parse_reach
+from gateway.v1.unknown_tenant import UnknownTenantNote, add_tenant_note
 from models.admin.tokens import TokenScope
 from models.jobs.listing import JobCursor
 from models.jobs.sent_files import ProviderCopy, SentFilter, list_sent
@@ -51,6 +52,7 @@ class SentListResponse(ResponseModel):
 
     items: list[SentFileResponse]
     next_cursor: str | None
+    note: UnknownTenantNote = None
 
 
 class SentFiles(Resource):
@@ -95,4 +97,7 @@ def _read_page(filters: SentFilter, limit: int, after: JobCursor | None) -> Sent
     if len(rows) > limit:
         next_cursor = encode_position(JobCursor(shown[-1].sent_at, shown[-1].job_id))
     items = [SentFileResponse(**vars(row), simulated=is_trial()) for row in shown]
-    return SentListResponse(items=items, next_cursor=next_cursor)
+    response = SentListResponse(items=items, next_cursor=next_cursor)
+    if not items:
+        add_tenant_note(response, filters.reach)
+    return response

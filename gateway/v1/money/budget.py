@@ -14,6 +14,7 @@ import falcon.asgi
 from domain.errors import NotFound
 from domain.money.amounts import ZERO
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, parse_budget_key, user_budget, window_at
+from domain.spelling import near_match
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import NotFinite, media_type, parse_json, read_body
 from gateway.http.parameters import BoolParameter, TextParameter
@@ -26,6 +27,7 @@ from gateway.v1.money.budget_responses import BudgetResponse, BudgetsResponse, R
 from gateway.v1.money.user_budgets import user_budgets
 from models.admin.runtime_settings import clear_exhausted
 from models.admin.tokens import Bearer, TokenScope
+from models.admin.unknown_names import budget_note
 from models.db.database import transaction
 from models.jobs.budget_waits import count_by_budget, count_over_limit
 from models.jobs.queue import Blocked, next_waiting, wake_deferred
@@ -34,7 +36,6 @@ from models.money.budgets import (
     find_balances,
     get_balance,
     grant_extra,
-    is_known_subject,
     list_balances,
     list_inherited_balances,
     remove_budget,
@@ -77,7 +78,7 @@ class BudgetResource(Resource):
         """Set a budget's limit or grant a temporary increase.
 
         Raising a limit resumes deferred jobs. If the budget's tenant, user or token is unknown, its `note` says so,
-        because the name may be misspelled.
+        and names a near match.
 
         Raises:
             Problem: 400, 415.
@@ -141,7 +142,7 @@ class BudgetResource(Resource):
         demands = demands_on(key)
         if not remove_budget(key, initiator=initiator, now=now, zone=zone):
             if self._find_balance(key, now) is None:
-                raise NotFound(f"No limit is set for {key.description}.")
+                raise NotFound(f"No limit is set for {key.description}.{_similar_budget(key, now, zone)}")
             raise NotFound(f"{key.title} has no limit of its own. It follows {key.default}.")
         released = count_fitting(demands, now, zone)
         default = find_default(key, now, zone)
@@ -179,8 +180,8 @@ class BudgetResource(Resource):
             )
             for entry in visible
         ]
-        if changed is not None and not is_known_subject(changed):
-            _warn_unknown_subject(changed, budgets)
+        if changed is not None and (note := budget_note(changed)) is not None:
+            _add_note(note, changed, budgets)
         if bearer.reach.user_id is not None:
             return user_budgets(budgets, bearer.reach, self._settings, now)
         return BudgetsResponse.from_budgets(budgets, window_at(GLOBAL_DAY.period, now, zone), zone)
@@ -234,18 +235,17 @@ class BudgetResource(Resource):
             )
 
 
-def _warn_unknown_subject(key: BudgetKey, budgets: Sequence[BudgetResponse]) -> None:
-    hint = (
-        "No token has this name"
-        if key.scope is BudgetScope.TOKEN
-        else f"No token or job belongs to this {key.scope.value}"
-    )
-    hint += " yet. Check the spelling."
-    if key.tenant:
-        hint += f" This budget applies in tenant {key.tenant}; for a user of another tenant, use user@TENANT:ID."
+def _similar_budget(key: BudgetKey, now: datetime, zone: ZoneInfo) -> str:
+    """A sentence that names a budget which is set for a similar subject, if there is one."""
+    by_subject = {each.key.subject: each.key for each in list_balances(now, zone) if each.key.scope is key.scope}
+    subject = near_match(key.subject, by_subject)
+    return "" if subject is None else f" Did you mean {by_subject[subject]}?"
+
+
+def _add_note(note: str, key: BudgetKey, budgets: Sequence[BudgetResponse]) -> None:
     for budget in budgets:
         if budget.budget == str(key):
-            budget.note = " ".join(filter(None, [budget.note, hint]))
+            budget.note = " ".join(filter(None, [budget.note, note]))
 
 
 def find_default(key: BudgetKey, now: datetime, zone: ZoneInfo) -> BudgetKey | None:

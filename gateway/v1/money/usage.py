@@ -34,6 +34,7 @@ from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, ResponseSpec
 from gateway.resource import Resource, operation, requires
 from gateway.v1.money.usage_csv import CSV, to_csv
+from gateway.v1.unknown_tenant import UnknownTenantNote, add_tenant_note
 from models.admin.tokens import TokenScope
 from models.money.usage import Calendar, GroupBy, Usage, UsageFilter, UsageRow, usage_report
 
@@ -120,6 +121,7 @@ class UsageResponse(UsageSums):
     privacy_cost_credits: Omittable[Number] = Field(
         default=None, description="What was deducted from it, because users with private tokens paid for the same file."
     )
+    note: UnknownTenantNote = None
 
     @classmethod
     def from_report(cls, report: Usage, by: Sequence[GroupBy], span: UsageFilter) -> Self:
@@ -180,7 +182,9 @@ class UsageResource(Resource):
             resp.content_type = CSV
             resp.text = to_csv(report, *by)
         else:
-            resp.media = UsageResponse.from_report(report, by, span)
+            response = UsageResponse.from_report(report, by, span)
+            await run_in(self._pool, add_tenant_note, response, span.reach)
+            resp.media = response
 
 
 def _parse_span(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> UsageFilter:

@@ -23,6 +23,7 @@ from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id, resolve_job_ids
 from parsegate.cli.output import json_option, print_json, print_result
+from parsegate.cli.unknown_tenant import warn_if_unknown
 from parsegate_client import Client, ConnectionFailed
 
 
@@ -83,9 +84,10 @@ def list_jobs(
     params = {"state": ",".join(states) or None, "q": text, "tenant": tenant, "since": since}
     with connect() as client:
         page = call(client, "GET", "/v1/documents", params={**params, "limit": limit, "cursor": cursor})
+        is_unknown = not page["items"] and warn_if_unknown(client, tenant)
         if as_json:
             print_json(page)
-        else:
+        elif not is_unknown:
             _print_job_page(page, with_tenant=tenant is None and _sees_several_tenants(client, page["items"]))
 
 

@@ -29,6 +29,7 @@ from parsegate.cli.submission_options import (
     submission_options,
     without_page_selection,
 )
+from parsegate.cli.unknown_tenant import warn_if_unknown
 from parsegate_client import Client
 
 MAX_FILES_PER_REQUEST: Final = 50
@@ -211,8 +212,11 @@ def usage(
     with connect() as client:
         if as_csv:
             click.echo(client.request("GET", "/v1/usage", params={**params, "format": "csv"}).text, nl=False)
+            warn_if_unknown(client, tenant)
             return
         response = call(client, "GET", "/v1/usage", params=params)
+        if warn_if_unknown(client, tenant) and not as_json:
+            return
     print_result(response, _print_usage, as_json=as_json)
 
 

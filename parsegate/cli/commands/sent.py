@@ -17,6 +17,8 @@ from parsegate.cli.connection import call, connect
 from parsegate.cli.data_choice import reads_money
 from parsegate.cli.formatting import pluralize, short_name
 from parsegate.cli.output import json_option, print_json
+from parsegate.cli.unknown_tenant import warn_if_unknown
+from parsegate_client import Client
 
 SentFile = Mapping[str, Any]
 
@@ -44,7 +46,9 @@ def sent(since: str | None, until: str | None, tenant: str | None, as_csv: bool,
     """
     if as_csv and as_json:
         raise click.UsageError("Use either --csv or --json.")
-    files = _fetch_all({"since": since, "until": until, "tenant": tenant})
+    with connect() as client:
+        files = _fetch_all(client, {"since": since, "until": until, "tenant": tenant})
+        is_unknown = not files and warn_if_unknown(client, tenant)
     if as_json:
         print_json({"items": files})
     elif as_csv:
@@ -52,20 +56,19 @@ def sent(since: str | None, until: str | None, tenant: str | None, as_csv: bool,
     elif files:
         _print_table(files)
         click.echo(f"\n{_summary(files)}")
-    else:
+    elif not is_unknown:
         click.echo("No uploads found.")
 
 
-def _fetch_all(params: Mapping[str, Any]) -> list[SentFile]:
+def _fetch_all(client: Client, params: Mapping[str, Any]) -> list[SentFile]:
     files: list[SentFile] = []
     cursor = None
-    with connect() as client:
-        while True:
-            page = call(client, "GET", "/v1/sent", params={**params, "cursor": cursor})
-            files += page["items"]
-            cursor = page["next_cursor"]
-            if cursor is None:
-                return files
+    while True:
+        page = call(client, "GET", "/v1/sent", params={**params, "cursor": cursor})
+        files += page["items"]
+        cursor = page["next_cursor"]
+        if cursor is None:
+            return files
 
 
 def _to_csv(files: Sequence[SentFile]) -> str:

@@ -8,8 +8,9 @@ from domain.job.states import JobState
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from gateway.v1.money.budget import can_see_budget
 from models.admin.tokens import Bearer, TokenScope
+from models.admin.unknown_names import budget_note
 from models.money import ledger_check
-from models.money.budgets import get_balance, is_known_subject
+from models.money.budgets import get_balance
 from models.money.forecasts import forecast_budgets
 from tests.support.database import KINDS, state_of
 from tests.support.money import ZONE, limit, pdf
@@ -64,7 +65,7 @@ def test_a_new_budget_counts_and_shows_only_its_own_tenant(world):
     found = balance(world, IN_ACME)
     forecasts = forecast_budgets([found, balance(world, GLOBAL_DAY)], world.now(), ZONE)
 
-    assert (found.spent, forecasts[IN_ACME].high, is_known_subject(IN_ACME)) == (0, 0, False)
+    assert (found.spent, forecasts[IN_ACME].high, budget_note(IN_ACME) is None) == (0, 0, False)
     assert forecasts[GLOBAL_DAY].high > 0
     assert can_see_budget(Bearer(UUID(int=1), "own", TokenScope.READ, "acme", USER), found)
     assert not can_see_budget(Bearer(UUID(int=2), "other", TokenScope.READ, "globex", USER), found)
