@@ -23,7 +23,6 @@ from domain.job.local_kinds import job_mode
 from domain.job.polling import MANY_JOBS, max_poll_delay_s
 from domain.ratelimit.bulkhead import Bulkheads
 from domain.ratelimit.parser_bulkhead import BACKGROUND, MAX_PERMITS, ParserBulkhead
-from domain.ratelimit.policy import EndpointGroup
 from domain.ratelimit.shared_threads import SharedThreads
 from domain.settings import Mode, Settings
 from domain.wire.messages import ActorName, Message
@@ -139,13 +138,9 @@ class Context:
         return choose_engine(mode, is_down=mode is Mode.HYBRID and self._is_down())
 
     def _is_down(self) -> bool:
-        """True if the upload or create breaker is open. A rejected API key does not count: an operator must fix it."""
+        """True if an outage prevents sending now."""
         now = self.clock()
-        return any(
-            view.blocks_calls(now) and view.breaker.refused_key is None
-            for view in self.endpoints()
-            if view.group in {EndpointGroup.UPLOAD, EndpointGroup.CREATE}
-        )
+        return any(view.is_outage and view.blocks_calls(now) for view in self.endpoints())
 
     def upload_name_of(self, document: Document) -> str:
         """The name under which a stored document is uploaded. Its content is read only if the name shows no type.

@@ -146,11 +146,13 @@ def start_parse(context: Context, snapshot: Snapshot) -> None:
 
 
 def _prepare_to_send(context: Context, snapshot: Snapshot) -> tuple[Attempt, Provider] | None:
-    """Return a reserved job's attempt and provider, or handle a job that is parsed locally or unsendable."""
+    """Return a reserved job's attempt and provider, or handle one that is stopped, parsed locally or unsendable."""
     attempt = snapshot.attempt
     if snapshot.job.state != JobState.RESERVED or attempt is None or attempt.state != AttemptState.OPEN:
         return None
-    if attempt.provenance == Provenance.CACHED:
+    if (switch := context.flags().local_switch) is not None and switch.stops(snapshot.job):
+        apply(context, snapshot, switch.cancellation())
+    elif attempt.provenance == Provenance.CACHED:
         plan_again(context, snapshot, attempt.attempt_id)  # An earlier release admitted it for a copy.
     elif context.engine_for(snapshot.job) is Engine.LOCAL or attempt.provenance == Provenance.STAND_IN:
         if attempt.provenance == Provenance.REAL and waits_out_outage(context, snapshot.job):

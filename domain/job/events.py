@@ -454,10 +454,11 @@ class SurplusFound(Event):
 
 
 class Cancelled(Event):
-    """A user cancelled the job or deleted its document."""
+    """A user cancelled the job or deleted its document. `note` is added to the job's message."""
 
     initiator: str
     only_if_unsent: bool = False
+    note: str | None = None
 
 
 class Joined(Event):

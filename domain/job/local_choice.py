@@ -32,11 +32,16 @@ class EffectiveMode:
 
 @dataclass(frozen=True, kw_only=True)
 class LocalFlags:
-    """What a submission or a retry says about local mode. `Submission` describes each flag."""
+    """What a submission or a retry says about local mode. `Submission` describes the first three flags.
+
+    Attributes:
+        repeats_mode: an admin's retry names the job's mode, and so asks for the provider again.
+    """
 
     keep_local: bool = False
     only_if_local: bool = False
     upload_local: bool = False
+    repeats_mode: bool = False
 
     def check(self, mode: Mode | None = None) -> None:
         """Raise `RequestRejected` if the flags contradict each other, or the request's `mode`."""
@@ -75,7 +80,7 @@ def choose_job_mode(requested: Mode | None, flags: LocalFlags, active: Effective
     if (requested or active.mode) is not Mode.LOCAL:
         raise RequestConflict(
             "The server now uses LlamaParse, but this was meant to be free, so nothing was submitted. "
-            "Choose local mode to keep it local, or ask for the price again.",
+            "Check the price, and send it again if it may be uploaded.",
             reason="not_local",
         )
     return LOCAL_ONCE

@@ -20,6 +20,7 @@ from domain.job.columns import AttemptColumns, JobColumns, ResultColumns
 from domain.job.coverage import offer_of, requested_pages_of
 from domain.job.follow_ups import STOP_COST_CHECKS_AFTER, FollowUpKind, cost_check_delay, was_reported_free
 from domain.job.local_only import has_local_only_tag, with_local_only_tag
+from domain.job.local_switch import TAKEN_BY_LOCAL_MODE
 from domain.job.offers import offer_of_pages
 from domain.job.page_sets import PageSet
 from domain.job.rows import AttemptRow
@@ -312,7 +313,8 @@ def _response_lost(event: events.ResponseLost, change: Change) -> None:
 @_rule.register
 def _ingest_started(event: events.IngestStarted, change: Change) -> None:
     attempt = _unsent(change, event.attempt_id)
-    change.move_job(JobState.INGESTING, event.initiator, event.why, event.due_at)
+    code = TAKEN_BY_LOCAL_MODE if event.is_local_by_choice else None
+    change.move_job(JobState.INGESTING, event.initiator, event.why, event.due_at, code)
     change.job["message"] = None
     change.set_attempt(event.attempt_id, provenance=event.provenance, estimate=ZERO)
     _post(
@@ -545,9 +547,10 @@ def _cancelled(event: events.Cancelled, change: Change) -> None:
     why = CANCELLED_BY + event.initiator
     _stop(change, why)
     change.move_job(JobState.CANCELLED, event.initiator, why, None)
-    change.job |= {"reason": "cancelled", "message": why}
+    notes = [] if event.note is None else [event.note]
     if event.only_if_unsent and any(attempt.base_url for attempt in change.snapshot.recent):
-        change.job["message"] = f"{why}. {WAS_UPLOADED}"
+        notes.append(WAS_UPLOADED)
+    change.job |= {"reason": "cancelled", "message": f"{why}. {' '.join(notes)}" if notes else why}
     change.publishes = EventType.FAILED
     change.wakes_queue = True  # The job had a reservation, or was ahead of others.
 

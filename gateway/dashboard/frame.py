@@ -15,6 +15,7 @@ from gateway.dashboard.html import render, send_html
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.navigation import visible_sections
 from gateway.dashboard.session import current_session
+from gateway.dashboard.words.local_files import WHY_LOCAL
 from gateway.http.auth import bearer_of
 from gateway.http.problems import Problem, capitalize_detail
 from gateway.http.threads import run_in
@@ -79,6 +80,7 @@ NOTICES: Final[Mapping[str, str]] = {
     "deleted": "Document deleted.",
     "deleted_with_files": "Document and uploaded files deleted.",
     "ordered": "Document submitted.",
+    **{name: f"Document submitted, and not sent to LlamaParse. {why}" for name, why in WHY_LOCAL.items()},
     "mode": "Mode changed for all processes.",
     "limits": "Limit updated for all processes.",
     "replayed": "Message replayed.",

@@ -87,7 +87,7 @@ def dashboard_routes(
         f"{TOKENS_PATH}/new": NewTokenPage(dependencies),
         f"{TOKENS_PATH}/{{token_id:uuid}}": TokenPage(dependencies),
         DELIVERIES_PATH: DeliveriesPage(dependencies),
-        JOBS_PATH: JobsPage(dependencies, searches),
+        JOBS_PATH: JobsPage(dependencies, searches, counting),
         f"{JOBS_PATH}/bulk": BulkAction(dependencies, searches, retry_quotes),
         "/dashboard/upload": UploadPage(dependencies),
         **job_routes(dependencies, retry_quotes),

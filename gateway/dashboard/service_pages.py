@@ -19,6 +19,7 @@ from gateway.dashboard.fields import parse_choice
 from gateway.dashboard.form_errors import only_field
 from gateway.dashboard.frame import Page, redirect
 from gateway.dashboard.home.dead_letter_count import DeadLetterCount
+from gateway.dashboard.joblist.bulk import MAX_JOBS
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.service_limits import LimitView
 from gateway.dashboard.session import current_session, read_form
@@ -37,8 +38,9 @@ from models.admin.credit_outage import is_out_of_credits
 from models.admin.rejected_webhooks import count_rejections, latest_rejections
 from models.admin.tokens import TokenScope
 from models.db.database import server_now
-from models.jobs.fallbacks import RECENT_DAYS, REDO_COMMAND, count_fallbacks, list_fallbacks
+from models.jobs.fallbacks import RECENT_DAYS, REDO_COMMAND, count_fallbacks, list_fallbacks, list_taken
 from models.jobs.listing import JobFilter, list_jobs
+from models.jobs.local_switch import count_waiting_jobs
 from models.ratelimit.breakers import list_breakers
 from models.ratelimit.status import WaitingJob, list_limits, list_waiting_jobs
 from models.tables import Job
@@ -77,7 +79,9 @@ class ServicePage(Page):
                 with only_field("mode"):
                     mode = parse_choice("The mode", fields["mode"], Mode)
                     check_mode(mode, self._settings)
-                    await run_in(pool, self._mode.switch, mode, bearer_of(req).name)
+                if mode is Mode.LOCAL and "confirmed" not in fields and await self._review_switch(req, resp):
+                    return
+                await run_in(pool, self._mode.switch, mode, bearer_of(req).name)
             else:
                 done, body = "limits", {fields.get("limit", ""): fields.get("value", "").strip() or "default"}
                 with only_field("value"):
@@ -86,6 +90,14 @@ class ServicePage(Page):
             await self._render_page(req, resp, "service.html", partial(self._load, fields), form_error=error)
             return
         redirect(resp, f"/dashboard/service?done={done}")
+
+    async def _review_switch(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> bool:
+        """Say what a switch to local mode does to the waiting jobs. Return False if there are none."""
+        waiting = await run_in(self._pool, count_waiting_jobs)
+        if not any(waiting):
+            return False
+        await self._render_page(req, resp, "mode_review.html", lambda *_: {"waiting": waiting, "mode": Mode.LOCAL})
+        return True
 
     def _load(self, fields: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         now = server_now()
@@ -99,6 +111,7 @@ class ServicePage(Page):
             "is_out_of_credits": is_out_of_credits(mode.mode, formatter.now),
             "fallback_count": count_fallbacks(viewer.reach, formatter.now),
             "fallbacks": list_fallbacks(viewer.reach, formatter.now, MAX_FALLBACKS),
+            "taken": [] if mode.mode is Mode.LOCAL else list_taken(viewer.reach, formatter.now, MAX_JOBS),
             "fallback_days": RECENT_DAYS,
             "redo_command": REDO_COMMAND,
             "modes": MODES,

@@ -33,6 +33,7 @@ from gateway.v1.documents.submission import SubmissionValidator
 from models.admin.tokens import Bearer
 from models.jobs.duplicates import has_fresh_pages
 from models.jobs.idempotency import create_once, find_call_job
+from models.jobs.local_choices import mode_kept_by_retry
 from models.jobs.local_only import mark_tag_automatic
 from models.jobs.records import get_job, latest_job
 from models.jobs.redo import create_retry
@@ -91,7 +92,7 @@ class OcrJobs(Service):
         if earlier is not None and self._suits(earlier, submission):
             if self._answers_repeat(earlier, work, expects_local, now):
                 return Submitted(earlier, expects_local), False
-            if work.upload is not None and earlier.state != JobState.COMPLETED:
+            if work.upload is not None and _can_be_retried(earlier):
                 # A retry stores no second file, and keeps the pages that were paid for.
                 retry = create_retry(
                     earlier,
@@ -192,6 +193,12 @@ def _may_be_billed_without_result(job: Job) -> bool:
     """Whether an attempt was billed for pages that it did not deliver, or its bill is still to come."""
     attempts = get_snapshot(job.job_id).attempts
     return any(attempt.settled_at is None or (attempt.billed and not attempt.parsed_pages) for attempt in attempts)
+
+
+def _can_be_retried(earlier: Job) -> bool:
+    """Whether a retry gives a program what it asks for. It would stay local if the bytes were tagged since."""
+    is_diverted = earlier.mode is None and mode_kept_by_retry(earlier, earlier) is not None
+    return earlier.state != JobState.COMPLETED and not is_diverted
 
 
 def _call_hash(bearer: Bearer, submission: Submission, work: Work, expects_local: bool) -> str:

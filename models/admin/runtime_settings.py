@@ -13,6 +13,7 @@ from peewee import fn
 
 from domain.clock import format_local, format_utc, parse_utc
 from domain.job.local_choice import EffectiveMode
+from domain.job.local_switch import LocalSwitch
 from domain.settings import Mode, Settings
 from models.admin.audit_log import ChangeKind, find_last_change, record_change
 from models.db.compiled_queries import Prepared
@@ -64,6 +65,14 @@ class Flags:
         if of_workers is not configured:
             source = "the workers' setting"
         return EffectiveMode(of_workers, source, is_local_by_choice=_WORKERS_CHOSE_LOCAL in self.rows)
+
+    @property
+    def local_switch(self) -> LocalSwitch | None:
+        """The ``mode set local`` that is in effect, if any."""
+        row = self.rows.get("mode")
+        if row is None or row.value["mode"] != Mode.LOCAL:
+            return None
+        return LocalSwitch(row.changed_at, row.changed_by)
 
     @property
     def exhausted(self) -> Exhausted | None:

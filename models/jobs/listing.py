@@ -12,13 +12,14 @@ from peewee import SQL, Case, NodeList, fn
 
 from domain.ids import CallerId, loose_uuid
 from domain.job.id_prefix import id_range, parse_id_prefix
-from domain.job.states import RUNNING, JobState
+from domain.job.states import RUNNING, JobState, Provenance
 from domain.money.budgets import BudgetKey
 from domain.name_search import fold
 from domain.reach import EVERYTHING, Reach
 from models.db.database import is_postgres, reading, without_plan_cache
 from models.db.rows import fields_of
 from models.jobs.budget_waits import is_waiting_for
+from models.jobs.local_only import is_local_only
 from models.jobs.visibility import within
 from models.tables import Document, Job, SentFile
 
@@ -38,6 +39,7 @@ class JobFilter:
         since, until: inclusive bounds on the creation time.
         id_prefix: the first hex digits of the job id.
         latest: whether to leave out jobs that a retry or re-parse has replaced.
+        may_be_local: keep only the untagged jobs that were parsed locally, were meant to be, or may retry such a job.
         waits_for: the budget that the jobs wait for.
         is_sent: whether any job of the document has begun an upload. A retry may use an earlier job's.
     """
@@ -53,6 +55,7 @@ class JobFilter:
     batch_id: UUID | None = None
     id_prefix: str | None = None
     latest: bool = False
+    may_be_local: bool = False
     waits_for: BudgetKey | None = None
     is_sent: bool | None = None
 
@@ -151,6 +154,10 @@ def _conditions(filters: JobFilter) -> list[Any]:
     if filters.is_sent is not None:
         is_sent = fn.EXISTS(uploads_of(Job.document))
         conditions.append(is_sent if filters.is_sent else ~is_sent)
+    if filters.may_be_local:
+        has_mock_pages = (Job.provenance == Provenance.STAND_IN) | Job.fallback_pages.is_null(False)
+        is_ended_retry = Job.redoes.is_null(False) & (Job.state != JobState.COMPLETED)
+        conditions += [has_mock_pages | Job.is_kept_local | is_ended_retry, ~is_local_only()]
     conditions += _within_period(filters.since, filters.until)
     return [*conditions, _is_latest()] if filters.latest else conditions
 

@@ -21,12 +21,14 @@ from domain.errors import RequestConflict
 from domain.job.callers import Caller
 from domain.job.coverage import retryable_pages
 from domain.job.fallback import has_mock_pages, was_meant_to_be_local
-from domain.job.known_files import KnownFiles
+from domain.job.known_files import KnownFiles, Restriction
 from domain.job.local_choice import KEPT_LOCAL, LOCAL_ONCE, EffectiveMode, JobMode, LocalFlags, choose_job_mode
 from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag
+from domain.job.local_switch import PROVIDER_MODES
 from domain.job.states import JobState
 from domain.reach import Reach
 from domain.settings import Mode
+from models.admin.runtime_settings import read_flags
 from models.db.database import reading, transaction
 from models.jobs.corrections import of_same_submission
 from models.jobs.local_only import (
@@ -67,7 +69,7 @@ def record_choices(hashes: Collection[str], tenant: str, user_id: UUID, now: dat
 def record_replaced_choice(last: Job, now: datetime) -> None:
     """Keep the choice for the file that a correction is about to replace. Call it in that transaction."""
     document = last.document
-    if document.content_sha256 is not None and any(job.is_kept_local for job in _jobs_of_submission(last)):
+    if document.content_sha256 is not None and any(job.is_kept_local for job in jobs_of_submission(last)):
         record_choices([document.content_sha256], document.tenant, document.user_id, now)
 
 
@@ -148,24 +150,53 @@ def mode_for_retry(job: Job, last: Job, flags: LocalFlags, active: EffectiveMode
     """Decide the mode of a retry of `job`, whose document's latest job is `last`.
 
     Raises:
-        RequestConflict: the retry cannot do what `flags` ask for.
+        RequestConflict: a switch to local mode has stopped the job, or the retry cannot do what `flags` ask for.
     """
-    requested = None if job.mode is Mode.LOCAL else job.mode
-    if flags.upload_local:
-        _check_can_upload(last, requested or active.mode)
-        return JobMode(requested)
     if flags.keep_local:
         return KEPT_LOCAL
-    jobs = _jobs_of_submission(last)
-    if not _has_reached_provider(last):
-        if _is_kept_local(jobs, last.document):
-            return KEPT_LOCAL
-        if requested is None and _has_whole_local_result(jobs):
-            return KEPT_LOCAL if active.is_local_by_choice else LOCAL_ONCE
-    return choose_job_mode(requested, flags, active)
+    switch = read_flags().local_switch
+    last_with_mode = last if last.mode in PROVIDER_MODES else job
+    if switch is not None and switch.stops(last_with_mode) and not flags.repeats_mode:
+        raise switch.refusal()
+    requested = None if job.mode is Mode.LOCAL else job.mode
+    if flags.upload_local:
+        check_not_tagged(last)
+        if (requested or active.mode) is Mode.LOCAL:
+            raise RequestConflict(
+                "The server is in local mode, so it uploads nothing. It needs an API key and the mode real or hybrid.",
+                reason="stays_local",
+            )
+        return JobMode(requested)
+    kept = mode_kept_by_retry(job, last)
+    if kept is None:
+        return choose_job_mode(requested, flags, active)
+    return KEPT_LOCAL if active.is_local_by_choice else kept
 
 
-def _jobs_of_submission(last: Job) -> list[Job]:
+def mode_kept_by_retry(job: Job, last: Job) -> JobMode | None:
+    """The local mode that a plain retry has on any server, or None if it may upload the file."""
+    if _has_reached_provider(last):
+        return None
+    jobs = jobs_of_submission(last)
+    # A command or the dashboard picked the file up for a person, so choices for its bytes count too.
+    is_of_person = jobs[0].requested_by is Caller.COMMAND or jobs[0].documents_only
+    if any(each.is_kept_local for each in jobs) or _find_restriction(last, lifts_choice=not is_of_person):
+        return KEPT_LOCAL
+    if job.mode not in PROVIDER_MODES and _has_whole_local_result(jobs):
+        return LOCAL_ONCE
+    return None
+
+
+def check_not_tagged(last: Job) -> None:
+    """Raise `RequestConflict` if the job's document, or another one with its bytes, has the tag `local-only`."""
+    if has_local_only_tag(last.tags) or _find_restriction(last, lifts_choice=True):
+        raise RequestConflict(
+            f"A document with this file has the tag {LOCAL_ONLY_TAG}, so it is not uploaded.", reason="stays_local"
+        )
+
+
+def jobs_of_submission(last: Job) -> list[Job]:
+    """The job's submission with its retries and redos, oldest first."""
     with reading():
         return list(Job.select().where(of_same_submission(last)).order_by(Job.created_at))
 
@@ -179,16 +210,14 @@ def _has_reached_provider(last: Job) -> bool:
         return bool(Job.select().where(of_same_submission(last), was_uploaded()).exists())
 
 
-def _is_kept_local(jobs: Sequence[Job], document: Document) -> bool:
-    """Whether local mode was chosen for a submission. A command picked its file up for a person, so its bytes count."""
-    if any(job.is_kept_local for job in jobs):
-        return True
-    is_of_command = jobs[0].requested_by is Caller.COMMAND or jobs[0].documents_only  # `submit` sets only the second.
-    if not is_of_command or document.content_sha256 is None:
-        return False
-    hashes = [document.content_sha256]
-    reach = _reach_of(jobs[0], document)
-    return bool(find_tagged_contents(hashes, reach) or find_kept_contents(hashes, reach))
+def _find_restriction(job: Job, *, lifts_choice: bool) -> Restriction | None:
+    """What keeps the bytes of a job's file local. A private job must not reveal what other users have."""
+    document = job.document
+    content = document.content_sha256
+    if content is None:
+        return None
+    reach = Reach(document.tenant, document.user_id if job.is_private else None)
+    return find_known_files([content], reach).restriction_of(content, lifts_choice=lifts_choice)
 
 
 def _has_whole_local_result(jobs: Sequence[Job]) -> bool:
@@ -197,22 +226,3 @@ def _has_whole_local_result(jobs: Sequence[Job]) -> bool:
     if result is None or retryable_pages(result):
         return False
     return has_mock_pages(result) and was_meant_to_be_local(result) is not False
-
-
-def _check_can_upload(last: Job, mode: Mode) -> None:
-    content = last.document.content_sha256
-    is_tagged_elsewhere = content is not None and find_tagged_contents([content], _reach_of(last, last.document))
-    if has_local_only_tag(last.tags) or is_tagged_elsewhere:
-        raise RequestConflict(
-            f"A document with this file has the tag {LOCAL_ONLY_TAG}, so it is not uploaded.", reason="stays_local"
-        )
-    if mode is Mode.LOCAL:
-        raise RequestConflict(
-            "The server is in local mode, so it uploads nothing. It needs an API key and the mode real or hybrid.",
-            reason="stays_local",
-        )
-
-
-def _reach_of(job: Job, document: Document) -> Reach:
-    """The documents whose choices bind a job. A private job must not reveal what other users have."""
-    return Reach(document.tenant, document.user_id if job.is_private else None)

@@ -11,7 +11,7 @@ from peewee import chunked, fn
 
 from domain.job import events
 from domain.job.local_only import has_local_only_tag
-from domain.job.states import FROM_PROVIDER, WAITING, JobState
+from domain.job.states import FROM_PROVIDER, UNSENT
 from domain.reach import Reach
 from domain.settings import Mode, Settings
 from models.admin.audit_log import ChangeKind, record_change
@@ -111,6 +111,16 @@ def is_local_only() -> Any:
     return tags.ilike('%"local_only"%') | tags.ilike('%"localonly"%')  # The underscore matches any separator.
 
 
+def is_unsent() -> Any:
+    """The SQL condition that a job waits to be sent."""
+    return Job.due_at.is_null(False) & Job.state.in_(list(UNSENT))
+
+
+def follows_mode() -> Any:
+    """The SQL condition that the server's mode decides who parses a job."""
+    return Job.mode.is_null() & ~is_local_only()
+
+
 def count_leaving_jobs(settings: Settings, now: datetime) -> int:
     """How many jobs from local mode go to the provider once a worker starts with these settings."""
     if mode_after_start(settings) is Mode.LOCAL:
@@ -118,7 +128,7 @@ def count_leaving_jobs(settings: Settings, now: datetime) -> int:
     until = now if effective_mode(settings.effective_mode).mode is Mode.LOCAL else left_local_mode_at()
     if until is None:
         return 0
-    is_unsent = Job.due_at.is_null(False) & Job.state.in_([*WAITING, JobState.RESERVED])
-    follows_mode = Job.mode.is_null() & ~is_local_only()
     with reading():
-        return int(Job.select(fn.COUNT(Job.job_id)).where(is_unsent, follows_mode, Job.created_at <= until).scalar())
+        return int(
+            Job.select(fn.COUNT(Job.job_id)).where(is_unsent(), follows_mode(), Job.created_at <= until).scalar()
+        )

@@ -51,6 +51,12 @@ class EndpointStatus:
     state: BreakerState
     breaker: Breaker
 
+    @property
+    def is_outage(self) -> bool:
+        """True if uploads or create calls have stopped. A rejected API key does not count: an operator must fix it."""
+        is_for_sending = self.group in {EndpointGroup.UPLOAD, EndpointGroup.CREATE}
+        return is_for_sending and self.state is not BreakerState.CLOSED and self.breaker.refused_key is None
+
     def blocks_calls(self, now: datetime) -> bool:
         """True if the breaker is open and either no probe is due yet or one is in progress."""
         probe_at = self.breaker.probe_at

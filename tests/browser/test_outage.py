@@ -114,3 +114,46 @@ def test_fallback_results_are_counted_until_they_are_redone(site, page, capture)
     assert "Submitted 2 jobs" in site.command(*advice, "--yes")
     until(lambda: site.count_completed() == 7)
     expect(page.locator("#fallbacks")).to_have_count(0)
+
+
+def test_a_switch_to_the_local_parser_says_what_it_takes_and_how_to_buy_it(site, page, capture):
+    def save_mode(index):
+        page.goto("/dashboard/service")
+        page.get_by_role("radio").nth(index).check()
+        page.get_by_role("button", name="Save mode").click()
+
+    site.faults({"html-error": 1})
+    for number in range(5):
+        site.submit(f"{number}.pdf")
+
+    save_mode(2)
+    expect(page.locator("#taken")).to_contain_text("5 waiting jobs will get a local result")
+    capture(page, "switch")
+    page.get_by_role("button", name="Switch to the local parser").click()
+    until(lambda: site.count_completed() == 5, 60)
+    site.faults({"html-error": 0})
+    save_mode(0)
+
+    capture(page, "taken")
+    page.get_by_role("button", name="Parse 5 documents with LlamaParse").click()
+    expect(page.locator("#uploads")).to_contain_text("5 documents will be uploaded")
+    capture(page, "buy")
+    page.get_by_role("button", name="Parse 5 jobs with LlamaParse").click()
+    until(lambda: site.count_completed() == 10, 60)
+    page.goto("/dashboard/service")
+    expect(page.locator("#taken")).to_have_count(0)
+
+
+def test_a_purchase_in_an_outage_warns_of_another_fallback(site, page, capture):
+    site.faults({"html-error": 1})
+    site.http.put("/v1/mode", json={"mode": "hybrid"}).raise_for_status()
+    for number in range(3):
+        site.submit(f"{number}.pdf")
+    until(lambda: site.count_completed() == 3, 60)
+
+    page.goto("/dashboard/jobs")
+    page.get_by_role("link", name="0.pdf").click()
+    page.get_by_role("button", name="Parse with LlamaParse").click()
+
+    expect(page.locator(".warning.fallback")).to_contain_text("LlamaParse is unavailable")
+    capture(page, "another-fallback")

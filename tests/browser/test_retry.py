@@ -87,3 +87,37 @@ def test_a_retry_straight_after_a_cancellation_says_when_to_try_again(site, page
     page.get_by_role("link", name="Check again").click()
 
     expect(page.locator("#cost")).to_contain_text("9 credits")
+
+
+def test_an_upload_names_the_files_that_stay_local_and_one_can_be_bought(site, page, capture):
+    submit(site, "tagged.pdf", tags="local-only")
+    submit(site, "kept.pdf", keep_local="true")
+    make_pdf(site.folder / "report.pdf", ["A report."])
+    (site.folder / "prod.env").write_text("PASSWORD=secret\n")
+    page.goto("/dashboard/upload")
+    page.set_input_files("#file", [site.folder / name for name in ("report.pdf", "tagged.pdf", "kept.pdf", "prod.env")])
+    page.get_by_role("button", name="Upload and parse").click()
+
+    expect(page.get_by_text("Stays local")).to_have_count(3)
+    capture(page, "stayed-local")
+    for job in list(Job.select()):
+        site.world.run_until(job)
+    assert site.world.stats()["uploads"] == 1
+
+    page.get_by_role("link", name="kept.pdf").click()
+    page.get_by_role("button", name="Parse with LlamaParse").click()
+    expect(page.locator("#cost")).to_contain_text("9 credits")
+    page.goto("/dashboard/jobs")
+    page.get_by_label("Select all").check()
+    capture(page, "selection")
+
+
+def test_a_protected_pdf_has_advice_and_no_retry(site, page):
+    content = make_pdf(site.folder / "a.pdf", ["Text"], password="secret").read_bytes()
+    job_id = site.http.post("/v1/documents", files={"file": ("a.pdf", content)}).json()["job_id"]
+    site.world.run_until(get_job(uuid_of(job_id)))
+
+    page.goto(f"/dashboard/jobs/{job_id}")
+
+    expect(page.locator(".when")).to_contain_text("Remove the password")
+    expect(page.get_by_role("button", name="Retry")).to_have_count(0)

@@ -24,7 +24,7 @@ from models.admin.gauges import overdue_s
 from models.admin.rejected_webhooks import count_recent_rejections
 from models.admin.runtime_settings import read_flags
 from models.admin.tokens import list_expiring
-from models.jobs.fallbacks import count_fallbacks
+from models.jobs.fallbacks import count_fallbacks, count_taken
 from models.jobs.unresolved import (
     count_deferred,
     count_unresolved,
@@ -70,6 +70,7 @@ def attention_items(
         *_budget_items(today, mode.mode),
         *_job_items(viewer, formatter, today),
         *_fallback_items(viewer, formatter),
+        *_taken_items(viewer, formatter, mode.mode),
         *_billing_items(today),
         *_receiver_items(viewer),
         *_token_items(viewer, formatter),
@@ -176,6 +177,14 @@ def _fallback_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
         detail = "The local parser stood in for LlamaParse."
         link = f"{url(SERVICE_PATH)}#fallbacks"
         yield Item("fallbacks", f"{counted_jobs(count)} got a fallback result", detail, "Redo them", link)
+
+
+def _taken_items(viewer: Viewer, formatter: Formatter, mode: Mode) -> Iterator[Item]:
+    if mode is not Mode.LOCAL and (count := count_taken(viewer.reach, formatter.now, MAX_COUNT + 1)):
+        detail = "Local mode began while these documents waited for LlamaParse."
+        yield Item(
+            "taken", f"{counted_jobs(count)} got a local result", detail, "Buy them", f"{url(SERVICE_PATH)}#taken"
+        )
 
 
 def _billing_items(today: MoneyOverview) -> Iterator[Item]:

@@ -13,9 +13,6 @@ import falcon.asgi
 
 from domain.errors import RequestConflict, ResultLost
 from domain.job.coverage import has_readable_result, remaining_pages, retryable_pages, shows_result
-from domain.job.fallback import is_fallback
-from domain.job.local_kinds import has_local_kind
-from domain.job.local_only import has_local_only_tag
 from domain.job.long_sheets import has_long_sheet
 from domain.job.non_documents import is_non_document
 from domain.job.states import FINAL, JobState
@@ -30,6 +27,7 @@ from gateway.dashboard.job.timeline import load_timeline
 from gateway.dashboard.job.viewer import read_view, render_pages
 from gateway.dashboard.job_view import JOBS_PATH, JobView, provenance_style, provenance_words
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.retry_offers import offers_purchase, would_fail_again
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -38,6 +36,7 @@ from gateway.http.threads import run_in
 from gateway.resource import requires
 from gateway.v1.documents.actions import JobCancel
 from models.admin.tokens import TokenScope
+from models.jobs.local_choices import mode_kept_by_retry
 from models.jobs.queue_position import estimate_start
 from models.jobs.records import latest_job
 from models.jobs.redo import WITHOUT_RESULT, job_with_result
@@ -114,9 +113,7 @@ class JobPage(Page):
         parsed_at = source.parsed_at if source.copied_pages and shows_result(source) else None
         last = latest_job(job.document_id) or job
         may_resubmit = may_change and is_own and last.job_id == job.job_id and job.reason not in REFUSED_SUBMISSIONS
-        may_retry = may_resubmit and (state in WITHOUT_RESULT or has_gaps)
-        is_never_uploaded = has_local_only_tag(job.tags) or has_local_kind(job)
-        has_fallback = state is JobState.COMPLETED and is_fallback(job)
+        may_retry = may_resubmit and (state in WITHOUT_RESULT or has_gaps) and not would_fail_again(job)
         saving = saved_by_job([job], viewer.reach)[job.job_id]
         return {
             "story": [
@@ -145,7 +142,8 @@ class JobPage(Page):
             "may_cancel": may_change and is_own and state not in FINAL,
             "may_retry": may_retry,
             "advises_options": has_long_sheet(job) or is_non_document(job),
-            "may_upload": not is_never_uploaded and (may_retry if job.is_kept_local else may_resubmit and has_fallback),
+            "is_retry_local": may_retry and mode_kept_by_retry(job, job) is not None,
+            "may_upload": may_resubmit and offers_purchase(self._store, job),
             "retry_id": last.job_id if last.redoes and last.job_id != source.job_id else None,
         }
 

@@ -14,6 +14,7 @@ from gateway.dashboard.frame import Page, redirect, single_param
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.retries import review_context
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.retry_offers import check_offer
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -21,7 +22,7 @@ from gateway.http.authorization import changeable_job
 from gateway.http.loose_fields import query_fields
 from gateway.http.threads import run_in
 from gateway.resource import requires
-from gateway.v1.documents.actions import JobRetry
+from gateway.v1.documents.actions import JobRetry, requested_flags
 from gateway.v1.documents.retry_quote import RetryQuote, RetryQuotes
 from models.admin.tokens import TokenScope
 
@@ -38,6 +39,7 @@ class RetryJobPage(Page):
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Say whether the retry uploads the document, and what it costs."""
         try:
+            await self._check_offer(req, job_id, query_fields(req))
             quote = await self._quotes.quote(job_id, bearer_of(req), fields=query_fields(req), only_once=True)
         except (RequestConflict, RequestRejected) as error:
             await self._render_review(req, resp, job_id, [], error)
@@ -53,12 +55,17 @@ class RetryJobPage(Page):
         form = await read_form(req, current_session(req))
         fields: Fields = [*query_fields(req), *form.items()]
         try:
+            await self._check_offer(req, job_id, fields)
             job, is_repeat = await self._retry.retry(job_id, bearer_of(req), fields=fields, only_once=True)
         except RequestConflict as error:
             await self._render_review(req, resp, job_id, [], error)
             resp.status = falcon.HTTP_409
             return
         redirect(resp, f"{JOBS_PATH}/{job.job_id}?done={'already_retried' if is_repeat else 'retried'}")
+
+    async def _check_offer(self, req: falcon.asgi.Request, job_id: UUID, fields: Fields) -> None:
+        job = await run_in(self._pool, changeable_job, job_id, bearer_of(req))
+        await run_in(self._pool, check_offer, self._store, job, is_purchase=requested_flags(fields).upload_local)
 
     async def _render_review(
         self,

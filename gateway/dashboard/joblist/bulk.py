@@ -1,4 +1,4 @@
-"""Retries or cancels many jobs: first a review with the possible cost, then the action with each job's outcome."""
+"""Retries, buys or cancels many jobs: first a review with the possible cost, then the action and its outcomes."""
 
 from __future__ import annotations
 
@@ -22,6 +22,7 @@ from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
 from gateway.dashboard.joblist.retries import ALREADY_RETRIED, Candidate, review_context
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.retry_offers import check_offer, has_pages_to_buy
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -52,13 +53,17 @@ class Action(StrEnum):
     """What to do with the selected jobs."""
 
     RETRY = "retry"
+    BUY = "buy"
+    """Parse with LlamaParse: a retry that uploads a local job."""
     CANCEL = "cancel"
 
 
 ELIGIBLE: Final[Mapping[Action, frozenset[JobState]]] = {
     Action.RETRY: frozenset(WITHOUT_RESULT),
+    Action.BUY: FINAL,
     Action.CANCEL: frozenset(JobState) - FINAL,
 }
+VERBS: Final[Mapping[Action, str]] = {Action.RETRY: "retried", Action.BUY: "submitted", Action.CANCEL: "cancelled"}
 
 
 class BulkAction(Page):
@@ -77,22 +82,21 @@ class BulkAction(Page):
         fields = await read_form(req, current_session(req), max_fields=MAX_JOBS + MAX_OTHER_FIELDS)
         action, selected = parse_choice("The action", fields.get("do", ""), Action), _selected(fields)
         bearer = bearer_of(req)
-        if action is Action.RETRY:
+        if action is not Action.CANCEL:
             advice = "A bulk retry repeats each job as it was. For another tier, retry it from its own page."
             refuse_ignored([*query_fields(req), *fields.items()], {}, advice)
         search = {name: fields.get(name, "") for name in PARAMETERS}
         if "confirmed" in fields:
             outcomes = [await self._act(action, job_id, bearer, value) for job_id, value in selected.items()]
-            verb = "retried" if action is Action.RETRY else "cancelled"
-            context = {"outcomes": outcomes, "noun": "job", "verb": verb, "filters": search}
+            context = {"outcomes": outcomes, "noun": "job", "verb": VERBS[action], "filters": search}
             await self._render_page(req, resp, "joblist/outcomes.html", lambda *_: context)
             return
         async with self._searches:
             found = list(selected)
             if "all" in fields:
                 found = await run_in(self._pool, self._find_matches, action, search, bearer)
-            jobs, skipped = await run_in(self._pool, _find_eligible, action, found[:MAX_JOBS], bearer)
-            quotes, refused = await self._quote(jobs if action is Action.RETRY else [], bearer)
+            jobs, skipped = await run_in(self._pool, self._find_eligible, action, found[:MAX_JOBS], bearer)
+            quotes, refused = await self._quote(action, [] if action is Action.CANCEL else jobs, bearer)
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             review = review_context(quotes, formatter)
@@ -107,17 +111,38 @@ class BulkAction(Page):
         """Find the jobs of a search that the action applies to, and one more than `MAX_JOBS` if there are more."""
         filters = job_filter(search, Viewer(bearer), Formatter.at(self._clock(), self._settings))
         states = sorted(ELIGIBLE[action].intersection(filters.states or JobState), key=str)
-        filters = replace(filters, states=states, latest=action is Action.RETRY)
+        filters = replace(filters, states=states, latest=action is not Action.CANCEL, may_be_local=action is Action.BUY)
         return [job.job_id for job in list_jobs(filters, MAX_JOBS + 1)]
 
-    async def _quote(self, jobs: Sequence[Job], bearer: Bearer) -> tuple[list[RetryQuote], list[ActionResult]]:
+    def _find_eligible(
+        self, action: Action, job_ids: Sequence[UUID], bearer: Bearer
+    ) -> tuple[list[Job], list[ActionResult]]:
+        """Return the jobs that the action applies to, and why it skips each of the others."""
+        jobs, skipped = [], []
+        for job_id in job_ids:
+            job = None
+            try:
+                job = changeable_job(job_id, bearer)
+                _check_eligible(action, job)
+                if action is not Action.CANCEL:
+                    check_offer(self._store, job, is_purchase=action is Action.BUY)
+            except ITEM_ERRORS as error:
+                skipped.append(_failure(job_id, job, error))
+            else:
+                jobs.append(job)
+        return jobs, skipped
+
+    async def _quote(
+        self, action: Action, jobs: Sequence[Job], bearer: Bearer
+    ) -> tuple[list[RetryQuote], list[ActionResult]]:
         """Price each job's retry, or say why there can be none."""
         quotes, refused = [], []
+        fields = [("upload_local", action is Action.BUY)]
         counting_ends = self._dependencies.monotonic() + MAX_COUNTING_S
         for job in jobs:
             may_count = self._dependencies.monotonic() < counting_ends
             try:
-                quote = await self._quotes.quote(job.job_id, bearer, only_once=True, may_count=may_count)
+                quote = await self._quotes.quote(job.job_id, bearer, fields=fields, only_once=True, may_count=may_count)
             except ITEM_ERRORS as error:
                 refused.append(_failure(job.job_id, job, error))
                 continue
@@ -134,7 +159,8 @@ class BulkAction(Page):
             if action is Action.CANCEL:
                 await run_in(pool, self._cancel.cancel, job_id, bearer)
                 return ActionResult(job.document.filename, job_id)
-            fields = [("only_if_local", value == LOCAL)]
+            await run_in(pool, check_offer, self._store, job, is_purchase=action is Action.BUY)
+            fields = [("upload_local", True) if action is Action.BUY else ("only_if_local", value == LOCAL)]
             retry, is_repeat = await self._retry.retry(job_id, bearer, fields=fields, only_once=True)
         except ITEM_ERRORS as error:
             return _failure(job_id, job, error)
@@ -148,25 +174,14 @@ def _selected(fields: Mapping[str, str]) -> dict[UUID, str]:
         raise Problem(400, "malformed_form", "The form data is invalid. Reload the page and try again.") from None
 
 
-def _find_eligible(action: Action, job_ids: Sequence[UUID], bearer: Bearer) -> tuple[list[Job], list[ActionResult]]:
-    """Return the jobs that the action applies to, and why it skips each of the others."""
-    jobs, skipped = [], []
-    for job_id in job_ids:
-        job = None
-        try:
-            job = changeable_job(job_id, bearer)
-            _check_eligible(action, job)
-        except ITEM_ERRORS as error:
-            skipped.append(_failure(job_id, job, error))
-        else:
-            jobs.append(job)
-    return jobs, skipped
-
-
 def _check_eligible(action: Action, job: Job) -> None:
     if action is Action.CANCEL:
         if job.state in FINAL:
             raise RequestConflict(f"The job has already ended ({job.state}).")
+        return
+    if action is Action.BUY:
+        if not has_pages_to_buy(job):
+            raise RequestConflict("The job has no local result to replace.")
         return
     check_retryable(job)
     # It was probably selected along with the failed jobs, and the retry of a fallback would upload it.

@@ -21,10 +21,12 @@ from gateway.dashboard.joblist.outcomes import ActionResult
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.joblist.upload import MAX_FILES, FileSubmitter
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.words.local_files import LOCAL_MODE
 from gateway.dependencies import Dependencies
 from gateway.http.forms import Fields
 from gateway.resource import requires
 from gateway.v1.documents.filters import decode_cursor, encode_cursor
+from gateway.v1.money.page_counts import PageCounter
 from models.admin.tokens import TokenScope
 from models.jobs.listing import list_jobs
 
@@ -34,9 +36,9 @@ PAGE_SIZE: Final = 50
 class JobsPage(Page):
     """``/dashboard/jobs``."""
 
-    def __init__(self, dependencies: Dependencies, searches: asyncio.Semaphore) -> None:
+    def __init__(self, dependencies: Dependencies, searches: asyncio.Semaphore, counting: PageCounter) -> None:
         super().__init__(dependencies)
-        self._files = FileSubmitter(dependencies)
+        self._files = FileSubmitter(dependencies, counting)
         self._upload_page = UploadPage(dependencies)
         self._searches = searches
 
@@ -78,7 +80,9 @@ class JobsPage(Page):
         if len(outcomes) > 1:
             await self._render_page(req, resp, "joblist/outcomes.html", lambda *_: _summary(outcomes))
         elif outcomes[0].problem is None:
-            redirect(resp, f"{JOBS_PATH}/{outcomes[0].job_id}?done=ordered")
+            why = outcomes[0].stays_local
+            done = "ordered" if why in (None, LOCAL_MODE) else why  # The job's page shows local mode in any case.
+            redirect(resp, f"{JOBS_PATH}/{outcomes[0].job_id}?done={done}")
         else:
             await self._upload_page.show(req, resp, fields, InvalidFields({"file": outcomes[0].problem}))
 

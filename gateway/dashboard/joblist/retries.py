@@ -41,6 +41,7 @@ def review_context(quotes: Sequence[RetryQuote], formatter: Formatter) -> dict[s
         "candidates": [_candidate(quote, formatter) for quote in quotes],
         "total": formatter.amount(sum(quote.amount or 0 for quote in quotes)),
         "price_notes": list(dict.fromkeys(note for quote in quotes for note in quote.price_notes)),
+        "fallback_notes": list(dict.fromkeys(quote.fallback_note for quote in quotes if quote.fallback_note)),
         "rate": formatter.settings.prices_at(formatter.now).rate,
     }
 

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any, Final
 from uuid import NAMESPACE_OID, uuid5
 
 import falcon.asgi
 
+from domain.errors import StoreUnavailable, Waiting
+from domain.job.known_files import Restriction, restricted_fields
 from domain.job.submission import Submission
+from domain.settings import Mode
 from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
 from gateway.dashboard.session import FORM_KEY, check_form_key, current_session
+from gateway.dashboard.words.local_files import LOCAL_MODE
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.forms import Fields
@@ -18,17 +23,21 @@ from gateway.http.uploads import RefusedFile, Upload, UploadReceiver
 from gateway.resource import Service
 from gateway.v1.documents.resource import accept_document, first_step, uploaded_fields
 from gateway.v1.documents.submission import FIELDS, SubmissionValidator, text_size
-from models.jobs.records import Accepted
+from gateway.v1.money.page_counts import PageCounter
+from models.jobs.local_choices import find_known_files
+from models.jobs.records import Accepted, upload_path
+from models.tables import Job
 
 MAX_FILES: Final = 500
 UNNAMED: Final = "(no name)"
 
 
 class FileSubmitter(Service):
-    """Streams a form's files to the store and submits them like ``POST /v1/documents``."""
+    """Streams a form's files to the store and submits them by the rules of ``parsegate submit``."""
 
-    def __init__(self, dependencies: Dependencies) -> None:
+    def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
         super().__init__(dependencies)
+        self._counting = counting
         self._validator = SubmissionValidator(dependencies.settings)
         limit = dependencies.settings.max_file_bytes
         fields = FIELDS | {FORM_KEY}
@@ -48,14 +57,43 @@ class FileSubmitter(Service):
         if isinstance(file, RefusedFile):
             return ActionResult.from_error(name, file.error)
         try:
-            submission = await self._dependencies.read(
-                req, text_size(file.fields), lambda: self._validator.validate(req, _fields_of(file, is_alone=is_alone))
-            )
+            submission, restriction = await self._read_submission(req, file, is_alone=is_alone)
             accepted = await run_in(self._pool, self._accept, submission, file, bearer_of(req).name)
         except ITEM_ERRORS as error:
             return ActionResult.from_error(name, error)
-        await self._dependencies.enqueue_job(first_step(accepted.job), accepted.job)
-        return ActionResult(name, accepted.job.job_id)
+        job = accepted.job
+        await self._dependencies.enqueue_job(first_step(job), job)
+        return ActionResult(name, job.job_id, stays_local=await self._why_local(job, submission, restriction))
+
+    async def _read_submission(
+        self, req: falcon.asgi.Request, file: Upload, *, is_alone: bool
+    ) -> tuple[Submission, Restriction | None]:
+        """Build a file's submission, which obeys what the server remembers about its bytes."""
+        sha256 = file.content.sha256
+        known = await run_in(self._pool, find_known_files, [sha256], bearer_of(req).reach.with_colleagues())
+        restriction = known.restriction_of(sha256)
+
+        def validate() -> Submission:
+            fields = _fields_of(file, is_alone=is_alone) | {"documents_only": True}
+            return self._validator.validate(req, restricted_fields(fields, restriction))
+
+        return await self._dependencies.read(req, text_size(file.fields), validate), restriction
+
+    async def _why_local(self, job: Job, submission: Submission, restriction: Restriction | None) -> str | None:
+        """The key in `WHY_LOCAL` for a job that is not uploaded. Its own page says so too, if counting fails here."""
+        if restriction is Restriction.TAG:
+            return restriction
+        if submission.only_if_local or (job.mode is Mode.LOCAL and restriction is None):
+            return LOCAL_MODE
+        document = job.document
+        with suppress(*ITEM_ERRORS, StoreUnavailable, Waiting):
+            counted = await self._counting.count_stored(
+                self._store, upload_path(document), document.filename, job.tenant
+            )
+            priced = counted.in_mode_of(submission)
+            if priced.has_local_kind:
+                return priced.pages.kind
+        return restriction
 
     def _accept(self, submission: Submission, upload: Upload, initiator: str) -> Accepted:
         store, quotas = self._store, self._settings.storage_quotas

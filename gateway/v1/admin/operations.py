@@ -16,6 +16,7 @@ from domain.errors import Misconfigured, StoreUnavailable
 from domain.job.local_version import LOCAL_VERSION
 from domain.ratelimit.breaker import BreakerState
 from domain.ratelimit.policy import EndpointGroup, configured_limits
+from domain.reach import EVERYTHING
 from domain.settings import Mode, Settings
 from domain.spelling import spelled_as
 from gateway.dependencies import Dependencies
@@ -23,17 +24,21 @@ from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
 from gateway.http.problems import Problem
 from gateway.http.responses import (
+    Omittable,
     ResponseModel,
     Time,
 )
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
-from models.admin.runtime_settings import clear_exhausted, instance_id, read_exhausted, set_mode
+from models.admin.runtime_settings import clear_exhausted, instance_id, read_exhausted, read_flags, set_mode
 from models.admin.tokens import TokenScope
 from models.db.database import server_now
 from models.db.startup import find_missing_setting
+from models.jobs.fallbacks import RECENT_DAYS, count_taken
+from models.jobs.local_switch import cancel_stopped_jobs, count_waiting_jobs
 from models.jobs.queue import wake_deferred, wake_next
+from models.lifecycle import Environment
 from models.migrations import check_schema
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.breakers import EndpointStatus, list_breakers
@@ -104,6 +109,20 @@ class ModeResponse(ResponseModel):
     local_version: int = Field(description="The version of the server's local parser.")
     endpoints: list[ProviderEndpointResponse]
     out_of_credits_until: Time | None
+
+
+class SwitchResponse(ModeResponse):
+    """The new mode, and what the switch did to other jobs. A count of zero is left out."""
+
+    cancelled_jobs: Omittable[int] = Field(
+        default=None, description="Unsent jobs that asked for `real` or `hybrid`, which local mode cancels."
+    )
+    taken_jobs: Omittable[int] = Field(
+        default=None, description="Unsent jobs without a mode of their own, which local mode parses locally."
+    )
+    unbought_jobs: Omittable[int] = Field(
+        default=None, description=f"On leaving local mode: the jobs that it took in the last {RECENT_DAYS} days."
+    )
 
 
 class Healthz(Resource, public=True):
@@ -179,11 +198,12 @@ class ModeResource(Resource):
         resp.media = await run_in(self._pool, self.show)
 
     @requires(TokenScope.ADMIN)
-    @operation("setMode", {200: json_response(ModeResponse)}, errors=(415, 422), body={JSON: ModeChange})
+    @operation("setMode", {200: json_response(SwitchResponse)}, errors=(415, 422), body={JSON: ModeChange})
     async def on_put(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Switch the mode.
 
-        Switching to `real` or `hybrid` also closes any open circuit breakers.
+        Switching to `real` or `hybrid` also closes any open circuit breakers. Switching to local mode cancels the
+        unsent jobs that asked for `real` or `hybrid`, and gives the other unsent jobs to the local parser.
 
         Raises:
             Problem: 422 for an unknown mode, or one that lacks a setting.
@@ -192,16 +212,21 @@ class ModeResource(Resource):
         check_mode(mode, self._settings)
         resp.media = await run_in(self._pool, self.switch, mode, bearer_of(req).name)
 
-    def switch(self, mode: Mode, initiator: str) -> ModeResponse:
-        """Set the mode. This also resets the breakers and exhausted credits, assuming the outage is fixed."""
+    def switch(self, mode: Mode, initiator: str) -> SwitchResponse:
+        """Set the mode. Any but local mode also resets the breakers and exhausted credits, as after an outage."""
         now = self._clock()
+        counts = {"taken_jobs": count_waiting_jobs().taken} if mode is Mode.LOCAL else {}
         set_mode(mode, self._dependencies.configured_mode, initiator=initiator, now=now)
+        if (switch := read_flags().local_switch) is not None:
+            environment = Environment(now, instance_id(now), self._has_exchange)
+            counts["cancelled_jobs"] = cancel_stopped_jobs(switch, environment)
         if mode is not Mode.LOCAL:
+            counts["unbought_jobs"] = count_taken(EVERYTHING, now)
             self._limiter(now).close_breakers()
             if clear_exhausted():
                 wake_deferred(now)
         wake_next(now)  # in mock mode, deferred jobs need no budget
-        return self.show()
+        return SwitchResponse(**dict(self.show()) | {name: count for name, count in counts.items() if count})
 
     def _limiter(self, now: datetime) -> RateLimiter:
         events = ServiceEvents(instance_id(now), exchange=self._has_exchange)

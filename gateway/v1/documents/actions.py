@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Final, NamedTuple
 from uuid import UUID
 
@@ -12,7 +12,8 @@ from pydantic import BaseModel, Field
 
 from domain.errors import RequestRejected
 from domain.job.callers import Caller, caller_of
-from domain.job.local_choice import NO_FLAGS, LocalFlags
+from domain.job.local_choice import LocalFlags
+from domain.job.local_switch import PROVIDER_MODES
 from domain.job.price_fields import Fields, field_name, price_terms, refuse_ignored
 from domain.money.pricing import TIERS
 from domain.spelling import canonical_name, parse_boolean
@@ -40,6 +41,7 @@ from models.jobs.records import latest_job
 from models.jobs.redo import create_retry
 from models.tables import Job
 
+_FLAGS: Final = ("upload_local", "keep_local", "only_if_local")
 ONLY_THE_TIER: Final = (
     "A retry can change only the tier. To change the file or options, submit the document again: with the same "
     "document_id if it has no result, or else with a new one."
@@ -55,6 +57,11 @@ class RetryRequest(BaseModel):
     )
     keep_local: bool = Field(False, description="Choose local mode for the new job.")
     only_if_local: bool = Field(False, description="Refuse the retry unless it is local, and keep it local if it is.")
+    mode: str | None = Field(
+        None,
+        description="The job's own mode. With an admin token, it asks for LlamaParse again after `mode set local`.",
+        json_schema_extra={"enum": [*PROVIDER_MODES, None]},
+    )
 
 
 class RetryResponse(SubmissionResponse):
@@ -141,7 +148,9 @@ class JobRetry(Resource):
         new job, with `is_repeat`. `POST /v1/documents/{job_id}/quote-retry` returns the price first.
 
         It also renews a result whose `local_version` is earlier than the server's. A result of local mode is renewed
-        locally. If local mode was chosen for the document, only a retry with `upload_local` uploads it.
+        locally. If local mode was chosen for the document, only a retry with `upload_local` uploads it. Bytes that
+        have the tag `local-only` stay local. Under `mode set local`, the retry of a job that asked for `real` or
+        `hybrid` before that switch is refused.
 
         Raises:
             NotFound: the token cannot see such a job.
@@ -193,7 +202,7 @@ class JobRetry(Resource):
         job = changeable_job(job_id, bearer)
         now = self._clock()
         last = latest_job(job.document_id) or job
-        tier, flags = read_retry_fields(fields, last)
+        tier, flags = read_retry_fields(fields, last, bearer)
         due_at = now + FIRST_CHECK_DELAY
         caller = caller_of(request_id)
         if request_id == str(job.correlation_id):
@@ -214,27 +223,27 @@ class JobRetry(Resource):
         return Retried(retry, is_repeat=retry.job_id == last.job_id)
 
 
-def read_retry_fields(fields: Fields, last: Job) -> tuple[str | None, LocalFlags]:
+def read_retry_fields(fields: Fields, last: Job, bearer: Bearer) -> tuple[str | None, LocalFlags]:
     """Read a retry's tier and flags. `last` is the document's latest job.
 
     Raises:
         RequestRejected: they are invalid, or another field would change the price.
     """
     tier = _requested_tier(fields)
-    flags = _requested_flags(fields)
+    flags = requested_flags(fields)
     terms = price_terms(
         tier=tier or last.tier, options=last.options, split=last.split, routing=last.routing, mode=last.mode
     )
     terms |= {"source": last.document.source, "source_url": last.document.source, "tags": last.tags}
     terms |= {"documents_only": last.documents_only, **asdict(flags)}
     refuse_ignored(fields, terms, ONLY_THE_TIER)
-    return tier, flags
+    names_mode = any(field_name(name) == "mode" and value for name, value in fields)
+    return tier, replace(flags, repeats_mode=names_mode and bearer.has_scope(TokenScope.ADMIN))
 
 
-def _requested_flags(given: Fields) -> LocalFlags:
+def requested_flags(given: Fields) -> LocalFlags:
     """Read the flags that are true. `refuse_ignored` then refuses any other value that is not false."""
-    names = asdict(NO_FLAGS).keys()
-    chosen = {field_name(name) for name, value in given if field_name(name) in names and _is_true(value)}
+    chosen = {field_name(name) for name, value in given if field_name(name) in _FLAGS and _is_true(value)}
     flags = LocalFlags(**dict.fromkeys(chosen, True))
     flags.check()
     return flags

@@ -45,6 +45,7 @@ from gateway.v1.documents.actions import RetryResponse
 from gateway.v1.documents.redo_candidates import RedoCandidates, find_redo_candidates, map_concurrently
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from gateway.v1.money.rate import AssumedRate
+from models.admin.runtime_settings import read_flags
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.redo import RedoSelection, create_redo, redoable_pages
 from models.money.budgets import find_balances
@@ -140,7 +141,7 @@ class Redo(Resource):
     @operation(
         "redoMocked",
         {200: json_response(RedoResponse), 202: json_response(RedoResponse)},
-        errors=(415, 422),
+        errors=(409, 415, 422),
         body={JSON: RedoRequest},
     )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -153,6 +154,7 @@ class Redo(Resource):
 
         Raises:
             Problem: 400, 415, 422.
+            RequestConflict: 409, the server was switched to local mode.
             RequestRejected: 422.
         """
         request = await _read_request(req)
@@ -170,7 +172,9 @@ class Redo(Resource):
             resp.status = falcon.HTTP_202
 
     def _redo(self, bearer: Bearer, request: RedoRequest, found: RedoCandidates) -> tuple[RedoResponse, Sequence[UUID]]:
-        now = self._clock()
+        now = self._clock()  # First, so that a switch that this request does not see stops its jobs.
+        if (switch := read_flags().local_switch) is not None:
+            raise switch.refusal()
         response = self._quote(found.jobs, found.kept_local)
         if request.dry_run:
             return response, []

@@ -58,7 +58,7 @@ async def find_redo_candidates(
         restrictions = await run_in(pool, _find_restrictions, found, selection)
         kept_local += restrictions.count(Restriction.CHOICE)
         jobs = [job for job, restriction in zip(found, restrictions, strict=True) if restriction is None]
-        verdicts = await map_concurrently(lambda job: run_in(pool, _is_never_uploaded, store, job), jobs)
+        verdicts = await map_concurrently(lambda job: run_in(pool, is_never_uploaded, store, job), jobs)
         candidates += [job for job, is_left_out in zip(jobs, verdicts, strict=True) if not is_left_out]
         last = found[-1]
     return RedoCandidates(candidates[:limit], kept_local)
@@ -84,7 +84,7 @@ async def map_concurrently(read: Callable[[Job], Awaitable[T]], jobs: Sequence[J
     return results
 
 
-def _is_never_uploaded(store: Store, job: Job) -> bool:
+def is_never_uploaded(store: Store, job: Job) -> bool:
     """Whether a job's file is a non-document, encoded text, a pointer of Git LFS or a spreadsheet that would be cut.
 
     The file is read, because a job of an earlier release, or one without `documents_only`, does not record that.
@@ -92,7 +92,7 @@ def _is_never_uploaded(store: Store, job: Job) -> bool:
     filename = job.document.filename
     if has_local_kind(job) or has_json_name(filename):
         return True
-    if not job.pages_guessed:
+    if job.pages is not None and not job.pages_guessed:
         return False  # a PDF or an image
     if is_word_or_slides(job):
         return False
@@ -117,7 +117,7 @@ def _is_never_uploaded(store: Store, job: Job) -> bool:
 
 def _has_long_sheet(store: Store, job: Job) -> bool:
     """Whether a redo would keep a spreadsheet local. Its stored result is the local parser's, so that tells."""
-    if not is_spreadsheet(job) or not job_keeps_long_sheets(job):
+    if job.parsed_path is None or not is_spreadsheet(job) or not job_keeps_long_sheets(job):
         return False
     try:
         return any(map(would_be_cut, read_stored(store, job).pages))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from uuid import UUID
 
 import falcon.asgi
@@ -18,7 +18,7 @@ from domain.money.amounts import ZERO, Millicredits, to_credits, to_usd
 from domain.money.page_limits import replan_again
 from domain.money.prices import Prices
 from domain.money.upper_bounds import MAY_BE_SENT_AGAIN, MayCostMore, why_job_may_cost_more
-from domain.settings import Mode
+from domain.settings import Mode, OnExhausted
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import changeable_job
@@ -36,6 +36,7 @@ from models.admin.tokens import Bearer, TokenScope
 from models.jobs.local_kinds import count_for_job
 from models.jobs.records import latest_job
 from models.jobs.redo import RetryPlan, plan_retry
+from models.ratelimit.breakers import list_breakers
 from models.tables import Job
 
 
@@ -46,6 +47,7 @@ class RetryQuote:
     Attributes:
         mode: the one that it would run in.
         amount: None if the document's pages cannot be counted or priced yet.
+        fallback_note: says why the local parser may stand in for the provider.
     """
 
     plan: RetryPlan
@@ -53,6 +55,7 @@ class RetryQuote:
     is_uploaded: bool
     amount: Millicredits | None = ZERO
     may_cost_more: MayCostMore | None = None
+    fallback_note: str | None = None
 
     @property
     def price_notes(self) -> list[str]:
@@ -72,6 +75,7 @@ class RetryQuoteResponse(AssumedRate):
     credits: Number | None = Field(description="The price, in credits. Null if the pages cannot be counted yet.")
     usd: Number | None = Field(description="The price, in dollars.")
     price_notes: list[str] = Field(description="What can add to the price, for people.")
+    fallback_note: str | None = Field(description="Why the local parser may stand in for LlamaParse, for people.")
     retried_as: Id | None = Field(description="The job that already retries this one. A retry would only return it.")
 
 
@@ -111,6 +115,7 @@ class RetryQuotes(Resource):
             credits=None if quote.amount is None else to_credits(quote.amount),
             usd=None if quote.amount is None else to_usd(quote.amount, prices.usd_per_credit),
             price_notes=quote.price_notes,
+            fallback_note=quote.fallback_note,
             retried_as=last.job_id if quote.plan.is_repeat else None,
             **dict(AssumedRate.from_rate(prices.rate)),
         )
@@ -124,11 +129,21 @@ class RetryQuotes(Resource):
             return RetryQuote(plan, mode, is_uploaded=False)
         if may_count and plan.last.pages is None:
             await self._count(plan.last)
-        return _price(plan, mode, self._settings.prices_at(await run_in(self._pool, self._clock)))
+        quote = _price(plan, mode, self._settings.prices_at(await run_in(self._pool, self._clock)))
+        if not quote.is_uploaded:
+            return quote
+        return replace(quote, fallback_note=await run_in(self._pool, self._describe_fallback, plan, mode))
+
+    def _describe_fallback(self, plan: RetryPlan, mode: Mode) -> str | None:
+        if mode is Mode.HYBRID and any(each.is_outage for each in list_breakers(self._clock())):
+            return "LlamaParse is unavailable. Until it is back, a retry gets a fallback result from the local parser."
+        if self._settings.on_budget_exhausted is OnExhausted.LOCAL and plan.mode.mode is not Mode.REAL:
+            return "If a budget has no room, a retry gets a fallback result from the local parser."
+        return None
 
     def _plan(self, job_id: UUID, bearer: Bearer, fields: Fields, only_once: bool) -> tuple[RetryPlan, Mode]:
         job = changeable_job(job_id, bearer)
-        tier, flags = read_retry_fields(fields, latest_job(job.document_id) or job)
+        tier, flags = read_retry_fields(fields, latest_job(job.document_id) or job, bearer)
         plan = plan_retry(job, tier=tier, only_once=only_once, flags=flags, settings=self._settings)
         return plan, plan.mode.mode or mode_of_process(self._settings).mode
 

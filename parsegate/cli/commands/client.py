@@ -19,7 +19,7 @@ from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.commands.submissions import FileSubmission, plan_submissions, quote_submissions
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
 from parsegate.cli.data_choice import reads_data
-from parsegate.cli.formatting import mode_name, sentence
+from parsegate.cli.formatting import mode_name, pluralize, sentence
 from parsegate.cli.local_mode import upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate.cli.submission_options import check_document_id, form_fields, submission_options
@@ -28,6 +28,12 @@ from parsegate_client import ParsegateError as ClientError
 
 MODES = ("real", "mock", "hybrid")
 """`Choice` also accepts "local" for "mock"."""
+SWITCH_NOTES = {
+    "taken_jobs": "The local parser takes {jobs}.",
+    "cancelled_jobs": "Cancelled {jobs} that asked for LlamaParse. To list them: parsegate jobs list --state cancelled",
+    "unbought_jobs": "Local mode gave a local result to {jobs}. To see and buy them, open the dashboard's Status page.",
+}
+"""What a switch did to other jobs, by the field of its response."""
 
 
 @click.command()
@@ -146,10 +152,15 @@ def set_mode(name: str, as_json: bool) -> None:
 
     The change applies within a second. Switching to real or hybrid also retries the provider immediately, even if
     calls to it were paused. Local mode lasts until the next 'mode set', and the documents that it accepted stay local.
+    It also gives the waiting jobs to the local parser, and cancels those that asked for real or hybrid.
 
     Example: parsegate mode set hybrid
     """
-    _print_mode(call_once("PUT", "/v1/mode", json={"mode": name}), as_json)
+    response = call_once("PUT", "/v1/mode", json={"mode": name})
+    _print_mode(response, as_json)
+    for field, text in SWITCH_NOTES.items():
+        if count := response.get(field):
+            click.echo(text.format(jobs=pluralize(count, "waiting job")), err=True)
 
 
 def _print_mode(response: Mapping[str, Any], as_json: bool) -> None:

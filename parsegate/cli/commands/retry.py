@@ -163,7 +163,8 @@ def _describe_cost(jobs: int, uploads: Sequence[Json]) -> str:
     if unpriced := len(uploads) - len(priced):
         sentences.append(f"The cost of {pluralize(unpriced, 'unpriced job')} is not known yet.")
     notes = dict.fromkeys(note for quote in uploads for note in quote["price_notes"])
-    return " ".join([*sentences, *notes, "Budgets apply."])
+    fallback_notes = dict.fromkeys(filter(None, (quote.get("fallback_note") for quote in uploads)))
+    return " ".join([*sentences, *notes, "Budgets apply.", *fallback_notes])
 
 
 def _as_quoted(body: Json, quote: Json) -> Json:

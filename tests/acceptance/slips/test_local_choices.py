@@ -85,3 +85,28 @@ def test_the_workers_setting_is_a_choice_for_messages_and_requests(site):
 
     run(site, "jobs", "redo", "--yes", "--upload-local", "--since", "1d")
     assert uploads_and_bill(site)[1] == 9
+
+
+def test_the_switch_stops_a_redo_that_two_workers_are_sending(site):
+    site.start("gateway", "clock")
+    site.start("worker", "worker")
+    site.http.put("/v1/mode", json={"mode": "mock"}).raise_for_status()
+    local = site.submit(*(f"file-{number}" for number in range(12)))
+    assert uploads_and_bill(site) == (0, 0)
+    site.http.put("/v1/mode", json={"mode": "real"}).raise_for_status()
+    site.http.put("/v1/limits", json={"upload": "1/s"}).raise_for_status()
+    run(site, "jobs", "redo", *local, "--upload-local", "--yes")
+    until(lambda: stats_of(site.settings["LLAMA_CLOUD_BASE_URL"])["uploads"] >= 1, 60)
+
+    cancelled = site.http.put("/v1/mode", json={"mode": "mock"}).json()["cancelled_jobs"]
+
+    bought = len(local) - cancelled
+    uploads, bill = uploads_and_bill(site)
+    assert cancelled > 0
+    assert (bill, uploads - bought) in {(3 * bought, 0), (3 * bought, 1)}  # One upload may have been under way.
+    assert site.http.post("/v1/redo", json={"provenance": "mock"}).status_code == 409
+
+    site.http.put("/v1/mode", json={"mode": "real"}).raise_for_status()
+    site.http.put("/v1/limits", json={"upload": "default"}).raise_for_status()
+    run(site, "jobs", "redo", *local, "--upload-local", "--yes")
+    assert uploads_and_bill(site)[1] == 3 * len(local)

@@ -3,8 +3,10 @@
 import hashlib
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from itertools import count
 from pathlib import Path
+from threading import Thread
 from uuid import uuid4
 
 import httpx
@@ -173,12 +175,43 @@ class Installation(Site):
         with self.program(tenant=tenant) as http:
             return http.post("/v1/documents", files={"file": (Path(path).name, Path(path).read_bytes())}, data=fields)
 
-    def send_form(self, path, **fields):
-        """Send one of the dashboard's forms, without the admin scope."""
+    @contextmanager
+    def _visitor(self, scope=TokenScope.SUBMIT, tenant="default"):
         visitor = Visitor(self.gateway)
         with visitor.http:
-            visitor.log_in(self.gateway.token(TokenScope.SUBMIT))
+            visitor.log_in(self.gateway.token(scope, tenant))
+            yield visitor
+
+    def visit(self, path, tenant="default"):
+        """Get a page of the dashboard, without the admin scope."""
+        with self._visitor(tenant=tenant) as visitor:
+            return visitor.http.get(f"/dashboard/{path}".rstrip("/"))
+
+    def send_form(self, path, scope=TokenScope.SUBMIT, **fields):
+        """Send one of the dashboard's forms."""
+        with self._visitor(scope) as visitor:
             return visitor.post(f"/dashboard/{path}", {"form_key": visitor.form_key(), **fields})
+
+    def send_bulk(self, action, *job_ids):
+        """Confirm an action on the job list's selection."""
+        return self.send_form("jobs/bulk", do=action, confirmed="on", **{f"job-{job_id}": "on" for job_id in job_ids})
+
+    def upload(self, *paths, **fields):
+        """Send the dashboard's upload form."""
+        files = [("file", (Path(path).name, Path(path).read_bytes())) for path in paths]
+        with self._visitor() as visitor:
+            data = {"form_key": visitor.form_key(), "document_id": str(uuid4()), **fields}
+            return visitor.http.post("/dashboard/jobs", data=data, files=files, headers={"Origin": visitor.url})
+
+    @contextmanager
+    def serving(self, path):
+        """Yield a loopback URL of a file in the current folder."""
+        with ThreadingHTTPServer(("127.0.0.1", 0), SimpleHTTPRequestHandler) as server:
+            Thread(target=server.serve_forever, args=(0.01,)).start()
+            try:
+                yield f"http://127.0.0.1:{server.server_port}/{path}"
+            finally:
+                server.shutdown()
 
     def connect(self, routing):
         settings = super().connect(routing) | {"LLAMA_CLOUD_BASE_URL": self.world.simulator.base_url}

@@ -94,7 +94,7 @@ DESCRIPTIONS: Final[Mapping[str, str]] = {
     "nothing_to_retry": "The job is running, completed or replaced, or its request was malformed.",
     "not_local": "The request has `only_if_local`, but its job would go to the provider.",
     "sent_just_now": "The event is already on its way, or was resent less than a minute ago.",
-    "stays_local": "A retry has `upload_local`, but the file is never uploaded, or the server is in local mode.",
+    "stays_local": "A retry or redo would upload a file that is never uploaded, or the server is in local mode.",
     "field_ignored": "A field that can change the price was sent where it has no effect.",
     "over_a_whole_window": "The document costs more than a budget's entire limit for a day or month.",
     "event_refused": 'A "003" webhook is invalid. `parsegate webhooks rejected` shows why.',

@@ -173,7 +173,10 @@ def _is_local_in_paid_run(job: Job, run: Run) -> bool:
 
 
 def _try_again(failed: Job, run: Run, facts: Facts) -> Decision:
-    """Retry a job, unless that would treat encoded text or a long sheet otherwise than the run's quote does."""
+    """Retry a job, unless the retry would get another parser than the run's quote does."""
+    would_be_local = failed.mode is None and run.server_mode is Mode.LOCAL
+    if would_be_local and run.origin != Origin.LOCAL_PARSER and not run.has_document_id:
+        return Decision(Action.SUBMIT, Reason.OTHER_PARSER)
     has_paid_pages = any(job.paid_pages for job in facts.jobs)
     if facts.has_encoded_text and (failed.mode == Mode.REAL or has_paid_pages) != run.has_mode_real:
         return Decision(Action.SUBMIT, Reason.OTHER_PARSER)

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from domain.job.callers import new_command_id
 from domain.job.local_only import with_local_only_tag
+from domain.job.local_switch import PROVIDER_MODES
 from domain.job.states import FROM_LOCAL_PARSER
 from domain.result.page_warnings import OCR_WARNING
 from domain.settings import Mode
@@ -243,7 +244,10 @@ class Jobs:
         run = self._run_for(task)
         if run.origin != Origin.LOCAL_PARSER:
             is_chosen = self._manifest.local_choices.covers(task.entry.source, task.entry.label, task.entry.content)
-            return {"upload_local": True} if is_chosen and self._server.mode.uploads_local else {}
+            flags: dict[str, Any] = {"upload_local": True} if is_chosen and self._server.mode.uploads_local else {}
+            if self._server.mode.given in PROVIDER_MODES and job.mode in PROVIDER_MODES:
+                flags["mode"] = job.mode  # The run asks for the provider again, also after a switch to local mode.
+            return flags
         is_routed_renewal = task.entry.origin != Origin.LOCAL_PARSER and not job.stays_local
         if is_routed_renewal:
             return {}

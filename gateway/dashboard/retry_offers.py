@@ -1,0 +1,61 @@
+"""Which retries the dashboard offers: none that would fail again, and no purchase of a file that stays local."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
+from domain.job.fallback import has_mock_pages
+from domain.job.states import JobState
+from gateway.v1.documents.redo_candidates import is_never_uploaded
+from models.jobs.local_choices import check_not_tagged, jobs_of_submission, mode_kept_by_retry
+from models.jobs.redo import WITHOUT_RESULT
+from models.storage.store import Store
+from models.tables import Job
+
+_UNREADABLE: Final = frozenset({"PDF_IS_BROKEN", "PDF_IS_PROTECTED", "not_priced", "no_such_pages", "lfs_pointer"})
+"""The failures that both parsers meet. `not_priced` is that of audio and video."""
+
+
+def would_fail_again(job: Job) -> bool:
+    """Whether the job's stored file is what made it fail, so that no retry can work."""
+    document = job.document
+    is_fetched_again = document.source is not None and job.reason in FAILURES_BEFORE_PARSING
+    if is_fetched_again or document.raw_sha256 is None:
+        return False
+    was_parsed_locally = job.in_local_mode is not None  # The provider reads more types and sizes.
+    return job.reason in _UNREADABLE or (job.reason in FAILURES_BEFORE_PARSING and not was_parsed_locally)
+
+
+def has_pages_to_buy(last: Job) -> bool:
+    """Whether a document's latest job has a local result, or ended without a result after one or in local mode."""
+    if last.state not in WITHOUT_RESULT:
+        return last.state == JobState.COMPLETED and has_mock_pages(last)
+    was_local = any(job.is_kept_local or has_mock_pages(job) for job in jobs_of_submission(last))
+    return was_local or mode_kept_by_retry(last, last) is not None
+
+
+def check_offer(store: Store, last: Job, *, is_purchase: bool) -> None:
+    """Raise `RequestConflict` unless the dashboard may retry a document's latest job. This may read its file."""
+    if would_fail_again(last):
+        message = f"{last.message} A retry would use the same file, and fail again."
+        raise RequestConflict(message, reason="nothing_to_retry")
+    if not is_purchase:
+        return
+    check_not_tagged(last)
+    if is_never_uploaded(store, last):
+        raise RequestConflict(
+            "The dashboard does not upload this file, because it is no document or LlamaParse cannot read it whole.",
+            reason="stays_local",
+        )
+
+
+def offers_purchase(store: Store, last: Job) -> bool:
+    """Whether the page of a document's latest job has the button "Parse with LlamaParse"."""
+    if not has_pages_to_buy(last):
+        return False
+    try:
+        check_offer(store, last, is_purchase=True)
+    except RequestConflict:
+        return False
+    return True

@@ -1,0 +1,21 @@
+"""Why an uploaded file is not sent to the provider."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from domain.job.documents import ENCODED_TEXT, LONG_SHEET, NON_DOCUMENT
+from domain.job.encoded_text import WHY_NOT_UPLOADED
+from domain.job.known_files import Restriction
+from domain.job.long_sheets import WHY_NOT_BOUGHT
+
+LOCAL_MODE: Final = "local_mode"
+WHY_LOCAL: Final[Mapping[str, str]] = {
+    Restriction.TAG: "This file has the tag local-only.",
+    Restriction.CHOICE: "Local mode was chosen for this file. To buy it, choose Parse with LlamaParse on its job.",
+    LOCAL_MODE: "Only the local parser is in use.",
+    NON_DOCUMENT: "This file is not a document. Such files often hold keys or settings.",
+    ENCODED_TEXT: f"{WHY_NOT_UPLOADED}.",
+    LONG_SHEET: f"{WHY_NOT_BOUGHT}.",
+}
