@@ -112,6 +112,7 @@ class ServicePage(Page):
             "fallback_count": count_fallbacks(viewer.reach, formatter.now),
             "fallbacks": list_fallbacks(viewer.reach, formatter.now, MAX_FALLBACKS),
             "taken": [] if mode.mode is Mode.LOCAL else list_taken(viewer.reach, formatter.now, MAX_JOBS),
+            "listed": MAX_FALLBACKS,
             "fallback_days": RECENT_DAYS,
             "redo_command": REDO_COMMAND,
             "modes": MODES,
