@@ -213,7 +213,7 @@ class _Steps:
             with contextlib.suppress(FileFailed):  # `read` reports it.
                 contents[item] = read_input(item).content
         known = find_known_inputs(server, contents, dry_run=self.dry_run)
-        local = [item for item, content in contents.items() if content in known.tagged or content in known.kept_local]
+        local = [item for item, content in contents.items() if known.restriction_of(content)]
         for item in local:
             reason = "Local mode was chosen for it."
             advice = "buy it with 'parsegate parse --upload-local'"
