@@ -336,7 +336,6 @@ def test_an_interrupted_run_resumes_without_duplicates(stop, simulator, start_pr
     assert (len(results()), httpx.get(stats).json()["jobs_created"]) == (8, 8)
 
 
-PRO_JOBS_AT_ONCE = 20
 IN_TERMINAL = """
 import os, signal, sys
 signal.signal(signal.SIGHUP, signal.SIG_DFL)
@@ -346,9 +345,9 @@ os.execv(sys.argv[2], sys.argv[2:])
 
 
 def test_closing_the_terminal_cancels_the_unsent_jobs(simulator):
-    files = PRO_JOBS_AT_ONCE + 3
-    for number in range(files):
-        pdf(f"in/{number}.pdf")
+    """The budget covers one of the files, which the provider does not finish."""
+    for number in range(3):
+        pdf(f"in/{number}.pdf", 2)
     httpx.put(f"{simulator.base_url}/_sim/pause").raise_for_status()
     window, terminal = os.openpty()
     os.set_blocking(window, False)
@@ -357,17 +356,17 @@ def test_closing_the_terminal_cancels_the_unsent_jobs(simulator):
     def is_waiting():
         with suppress(BlockingIOError):
             os.read(window, 1 << 16)
-        return jobs_created(simulator) == PRO_JOBS_AT_ONCE and len(job_states()) == files
+        return jobs_created(simulator) and job_states() == ["deferred", "deferred", "parsing"]
 
-    environment = environment_without_settings() | real(simulator) | {"TERM": "xterm"}
+    environment = environment_without_settings() | real(simulator, "0.01") | at_noon() | {"TERM": "xterm"}
     with subprocess.Popen(command, env=environment) as run:
         try:
-            until(is_waiting, 120)
+            until(is_waiting, 60)
         finally:
             os.close(terminal)
             os.close(window)
 
-    assert (run.returncode, job_states().count("cancelled"), jobs_created(simulator)) == (130, 3, PRO_JOBS_AT_ONCE)
+    assert (run.returncode, job_states(), jobs_created(simulator)) == (130, ["cancelled", "cancelled", "parsing"], 1)
 
 
 @pytest.mark.parametrize("then", ["simulator", "provider"])
