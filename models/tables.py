@@ -61,7 +61,8 @@ class Document(Base):
 
     `folded_filename` is the name as a search compares it, or None for most ASCII names (`domain.name_search`).
 
-    `charset` is the encoding that the `Content-Type` of the upload or the source stated.
+    `charset` is the encoding that the `Content-Type` of the upload or the source stated. `encoding` is the
+    submission's, for a text that states none.
 
     `user_name` and `user_email` are what an app calls the user (`models.jobs.user_names`).
     """
@@ -84,6 +85,7 @@ class Document(Base):
     pending_bytes = BigIntegerField(default=0)
     pending_sha256 = TextField(null=True)
     charset = TextField(null=True)
+    encoding = TextField(null=True)
     user_name = TextField(null=True)
     user_email = TextField(null=True)
     has_automatic_tag = BooleanField(default=False)

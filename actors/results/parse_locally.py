@@ -146,6 +146,7 @@ def parse_pages(context: Context, job: Job, target: str | None) -> ParsedDocumen
             target_pages=target,
             languages=ocr.get("languages") or context.settings.ocr_languages,
             charset=job.document.charset,
+            encoding=job.document.encoding,
             verify=context.settings.verify_pages,
             require_text=not _has_stored_text(context, job),
             on_wait=on_wait,

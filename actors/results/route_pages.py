@@ -87,6 +87,7 @@ def classify_pages(context: Context, job: Job, numbers: PageSet | None) -> Class
             filename=document.filename,
             pages=None if numbers is None else list(numbers),
             charset=document.charset,
+            encoding=document.encoding,
             on_wait=on_wait,
         )
 

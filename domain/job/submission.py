@@ -24,6 +24,7 @@ from domain.job.options import OPTIONS_SCHEMA
 from domain.money.pricing import DEFAULT_TIER, TIERS
 from domain.settings import Mode, Routing, Settings
 from domain.spelling import spelled_as
+from domain.wire.charsets import known_encoding
 
 MAX_NAME: Final = 255
 
@@ -59,7 +60,7 @@ CallbackText = Annotated[
 
 _NOT_IN_FINGERPRINT: Final = {
     *("document_id", "correlation_id"),
-    *("keep_local", "only_if_local", "upload_local", "documents_only", "default_routing"),
+    *("keep_local", "only_if_local", "upload_local", "documents_only", "default_routing", "encoding"),
 }
 """A repeat may differ in these. The commands add some by themselves, which must not make a repeat a conflict."""
 _EXTENSION = re.compile(r"[a-z0-9]{1,10}")
@@ -90,6 +91,8 @@ class Submission(BaseModel):
         routing: `auto` parses easy pages and files locally, for free. Defaults to `PARSEGATE_ROUTING`.
         default_routing: replaces the server's `PARSEGATE_ROUTING`. Unlike `routing`, it does not make a repeated
             request a different one. The commands send `auto` if that is their own setting.
+        encoding: the charset of a text file that is not Unicode and states none, such as `windows-1252`. The local
+            parser uses it instead of a guess. It does not change what LlamaParse reads.
         callback_url: the URL that receives this document's events.
         keep_local: choose local mode. Unlike `mode`, it does not make a repeated request a different one.
         only_if_local: refuse the submission unless the server is in local mode, and keep the job local if it is.
@@ -119,6 +122,7 @@ class Submission(BaseModel):
     split: bool = Field(default=False, strict=True)
     routing: Annotated[Routing | None, spelled_as(Routing)] = None
     default_routing: Annotated[Routing | None, spelled_as(Routing)] = None
+    encoding: Annotated[ShortText, AfterValidator(known_encoding)] | None = None
     keep_local: bool = Field(default=False, strict=True)
     only_if_local: bool = Field(default=False, strict=True)
     upload_local: bool = Field(default=False, strict=True)

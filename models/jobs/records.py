@@ -15,7 +15,7 @@ from domain.ids import external_id
 from domain.job.callers import caller_of
 from domain.job.local_choice import JobMode, choose_job_mode
 from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag, with_local_only_tag
-from domain.job.states import JobState
+from domain.job.states import FINAL, UNSENT, JobState
 from domain.job.submission import Submission, raw_path
 from domain.job.transitions import CRASH
 from domain.name_search import folded_filename
@@ -184,6 +184,7 @@ def _document_columns(submission: Submission, document_id: UUID, content_sha256:
         "folded_filename": folded_filename(submission.display_name),
         "raw_path": raw_path(submission.user_uuid, document_id, submission.display_name),
         "metadata": submission.metadata or None,
+        "encoding": submission.encoding,
     }
 
 
@@ -222,7 +223,8 @@ def _lock_latest_job(document_id: UUID, submission: Submission) -> Job:
 def _repeated_job(last: Job, submission: Submission, content_sha256: str | None, corrects: Corrects) -> Job | None:
     """The job of the submission that this one repeats, or None if it is a correction. Raises `RequestConflict`."""
     # The fingerprint does not tell `provider` from a default, which may have been `auto`.
-    if _is_same_request(last, submission, content_sha256) and submission.routing in (None, last.routing):
+    is_read_alike = submission.routing in (None, last.routing) and not _needs_other_encoding(last, submission)
+    if is_read_alike and _is_same_request(last, submission, content_sha256):
         return last
     obstacle = "Use another document_id." if corrects is Corrects.NEVER else why_not_correctable(last, submission)
     if obstacle is None and corrects is Corrects.ALWAYS:
@@ -238,6 +240,14 @@ def _repeated_job(last: Job, submission: Submission, content_sha256: str | None,
         f"Document {submission.document_id} was already submitted with different content, options or metadata. "
         f"{obstacle}"
     )
+
+
+def _needs_other_encoding(last: Job, submission: Submission) -> bool:
+    """Whether a repeat's `encoding` could change its document's result. It never sets aside what the provider has."""
+    if submission.encoding in (None, last.document.encoding):
+        return False
+    may_be_sent = last.state not in FINAL | UNSENT
+    return not may_be_sent and not last.paid_pages
 
 
 def _is_same_request(last: Job, submission: Submission, content_sha256: str | None) -> bool:

@@ -14,6 +14,7 @@ import click
 from domain.job.local_only import with_intended_local_only_tag
 from domain.money.pricing import TIERS
 from domain.settings import Routing, read_settings
+from domain.wire.charsets import known_encoding
 from domain.wire.strict_json import check_text, parse_json
 from parsegate.cli.commands.parameters import Choice
 
@@ -66,12 +67,29 @@ class Text(click.ParamType[str]):
         return str(value)
 
 
+class Encoding(click.ParamType[str]):
+    """The name of a charset, in any of its spellings."""
+
+    name = "name"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        try:
+            return known_encoding(value)
+        except ValueError as error:
+            self.fail(f"{value[:40]!r} {error}.", param, ctx)
+
+
 _TEXT: Final = Text()
 exclude_option: Final = click.option(
     "--exclude",
     metavar="PATTERN",
     multiple=True,
     help="Leave out the files and folders that match in any letter case, such as drafts or '*.log'. Can be repeated.",
+)
+encoding_option: Final = click.option(
+    "--encoding",
+    type=Encoding(),
+    help="The charset of text files that state none and are not UTF-8, such as windows-1252. Default: a guess.",
 )
 _OPTIONS: Final = (
     click.option("--tier", type=Choice(list(TIERS)), help="The LlamaParse tier."),
@@ -89,6 +107,7 @@ _OPTIONS: Final = (
         type=Choice(["provider", "auto"]),
         help="auto parses easy pages and files locally, for free. Default: PARSEGATE_ROUTING, here or on the server.",
     ),
+    encoding_option,
     click.option("--options", type=ParseOptions(), help="LlamaParse options: a JSON object, or a file with one."),
     click.option(
         "--tag",
@@ -136,6 +155,7 @@ def request_fields(
     max_pages: int | None,
     split: bool = False,
     routing: str | None = None,
+    encoding: str | None = None,
     options: Mapping[str, Any] | None,
     tags: Sequence[str],
     document_id: str | None,
@@ -162,6 +182,7 @@ def request_fields(
         "options": options,
         "split": split,
         "routing": routing,
+        "encoding": encoding,
         "tags": _parse_tags(tags),
         "document_id": document_id,
         "user_id": user_id,

@@ -240,3 +240,22 @@ def test_an_unknown_failure_of_the_provider_comes_with_advice(visit):
     page = open_job(visit, report_pdf())
     change_job(page, state="failed", reason="UNKNOWN", message="INTERNAL_ERROR", due_at=None, finished_at=NOON)
     expect(page.locator(".when")).to_contain_text("INTERNAL_ERROR. Retry the job.")
+
+
+def test_upload_takes_an_encoding_and_refuses_an_unknown_one(visit):
+    page = visit.log_in(TokenScope.SUBMIT)
+    page.goto(f"{visit.gateway.url}/dashboard/upload")
+
+    def upload(encoding):
+        file = {"name": "a.csv", "mimeType": "text/csv", "buffer": "Jörg;Köln".encode("cp850")}
+        page.get_by_label("Files").set_input_files(file)
+        page.get_by_label("Encoding").fill(encoding)
+        page.get_by_role("button", name="Upload and parse").click()
+
+    upload("dos-9")
+    expect(page.get_by_label("Encoding")).to_have_attribute("aria-invalid", "true")
+    assert Job.select().count() == 0
+
+    upload("IBM850")
+    expect(page.get_by_role("heading", level=1)).to_contain_text("a.csv")
+    assert Job.get().document.encoding == "cp850"

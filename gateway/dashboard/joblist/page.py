@@ -14,6 +14,7 @@ from domain.errors import RequestRejected
 from domain.job.states import JobState
 from domain.money.pricing import DEFAULT_TIER
 from domain.settings import Mode
+from domain.wire.charsets import codec_name
 from gateway.dashboard.form_errors import InvalidFields
 from gateway.dashboard.frame import Page, redirect, single_param, text_params
 from gateway.dashboard.job_view import JOBS_PATH, job_views
@@ -21,6 +22,7 @@ from gateway.dashboard.joblist.outcomes import ActionResult
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.joblist.upload import MAX_FILES, FileSubmitter
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.words.encodings import COMMON_ENCODINGS, UNKNOWN_ENCODING
 from gateway.dashboard.words.local_files import LOCAL_MODE
 from gateway.dependencies import Dependencies
 from gateway.http.forms import Fields
@@ -77,7 +79,9 @@ class JobsPage(Page):
         except RequestRejected as error:
             await self._upload_page.show(req, resp, {}, error)
             return
-        if len(outcomes) > 1:
+        if any(name and codec_name(name) is None for name in fields.get("encoding", [])):  # Every file was refused.
+            await self._upload_page.show(req, resp, fields, InvalidFields({"encoding": UNKNOWN_ENCODING}))
+        elif len(outcomes) > 1:
             await self._render_page(req, resp, "joblist/outcomes.html", lambda *_: _summary(outcomes))
         elif outcomes[0].problem is None:
             why = outcomes[0].stays_local
@@ -117,6 +121,8 @@ def _upload_form(chosen: Fields, mode: Mode, formatter: Formatter) -> dict[str, 
         "tiers": {tier: formatter.amount(price) for tier, price in page_prices.items()},
         "tier": chosen.get("tier", [DEFAULT_TIER])[0],
         "routing": chosen.get("routing", [formatter.settings.routing])[0],
+        "encoding": chosen.get("encoding", [""])[0],
+        "encodings": COMMON_ENCODINGS,
         "is_local": mode is Mode.LOCAL,
         "max_files": MAX_FILES,
     }

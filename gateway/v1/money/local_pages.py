@@ -74,7 +74,12 @@ class LocalPageCounter:
 
         selected = PageSet.selected_by(submission.options).up_to(document.pages.pages)
         classified = self._parsers.classify(
-            content, document.filename, pages=list(selected), with_text=False, on_wait=check_time
+            content,
+            document.filename,
+            pages=list(selected),
+            with_text=False,
+            encoding=submission.encoding,
+            on_wait=check_time,
         )
         if (reason := why_not_kept(classified)) is not None:
             return replace(document, routing_note=routing_note(reason, document.pages, submission.options))

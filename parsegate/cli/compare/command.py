@@ -48,7 +48,7 @@ from parsegate.cli.savings.files import CountedFile, count_files
 from parsegate.cli.savings.pages import Verdicts
 from parsegate.cli.savings.prices import Saving, price_saving
 from parsegate.cli.savings.readers import Readers
-from parsegate.cli.submission_options import exclude_option
+from parsegate.cli.submission_options import encoding_option, exclude_option
 
 DEFAULT_SAMPLE: Final = 20
 MAX_SAMPLE: Final = 500
@@ -81,6 +81,7 @@ REPORT_MARK: Final = b'<meta name="generator" content="parsegate compare">'
 @click.option("--seed", type=int, default=0, show_default=True, help="Another number samples other pages.")
 @click.option("--tier", type=Choice(list(TIERS)), default=DEFAULT_TIER, show_default=True, help="The LlamaParse tier.")
 @exclude_option
+@encoding_option
 @click.option("--simulator", is_flag=True, help="Use the bundled simulator instead of LlamaParse, at no cost.")
 @click.option("--dry-run", is_flag=True, help="Show the saving and the quote without submitting. Needs no API key.")
 def compare(
@@ -90,6 +91,7 @@ def compare(
     seed: int,
     tier: str,
     exclude: Sequence[str],
+    encoding: str | None,
     simulator: bool,
     dry_run: bool,
 ) -> None:
@@ -113,7 +115,7 @@ def compare(
         with stopping_like_ctrl_c(), contextlib.ExitStack() as stack:
             scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="parsegate-compare-"))
             manifest = stack.enter_context(open_manifest(Path(scratch), console.note))
-            survey = Survey(stack.enter_context(contextlib.closing(Readers())), size, seed)
+            survey = Survey(stack.enter_context(contextlib.closing(Readers(encoding=encoding))), size, seed)
             steps = _Steps(settings, console, manifest, survey, fields, dry_run)
             excluded = steps.find(paths, exclude, output)
             if dry_run and not simulator and not _has_budget(settings):

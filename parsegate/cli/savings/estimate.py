@@ -97,7 +97,7 @@ def estimate_savings(
     reuses_pages = settings.reuse_seconds != 0
     not_found: dict[str, str] = {}
     notes: list[str] = []
-    with closing(Readers(logs_progress=logs_progress)) as readers:
+    with closing(Readers(logs_progress=logs_progress, encoding=fields.get("encoding"))) as readers:
         with readers.progress("Finding files"):
             finder = Finder(
                 None,

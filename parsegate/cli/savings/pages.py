@@ -118,6 +118,7 @@ def classify(
                 with_text=with_text,
                 is_later_sample=is_later_sample,
                 is_known_intact=is_known_intact,
+                encoding=readers.encoding,
                 on_wait=readers.check_time,
             )
     except OSError:

@@ -35,9 +35,11 @@ class Readers:
 
     Args:
         logs_progress: report progress even if standard error is not a terminal.
+        encoding: ``--encoding``.
     """
 
-    def __init__(self, *, logs_progress: bool = True) -> None:
+    def __init__(self, *, logs_progress: bool = True, encoding: str | None = None) -> None:
+        self.encoding = encoding
         self._count = min(usable_cores(), MAX_READERS)
         self._threads = ThreadPoolExecutor(self._count)
         self._logs_progress = logs_progress

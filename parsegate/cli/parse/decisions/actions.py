@@ -39,6 +39,8 @@ class Reason(Enum):
     """Its job has or may get local pages that this run does not want, or has not started and can now be routed."""
     OTHER_PARSER = auto()
     """It is encoded text or no document, and only one of this run and its earlier job would upload it."""
+    OTHER_ENCODING = auto()
+    """It is text of which nothing was bought, and its job lacks this run's ``--encoding``."""
     NEEDS_SPLIT = auto()
     """The budget has kept its job from starting, and this run adds ``--split``."""
     FAILED = auto()

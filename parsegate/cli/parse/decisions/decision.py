@@ -72,6 +72,9 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
         return Decision(Action.SUBMIT, Reason.OTHER_ROUTING, facts.jobs[0])
     if _sends_local_kind(entry, run, facts):
         return Decision(Action.SUBMIT, Reason.OTHER_PARSER)
+    if _needs_encoding(entry, run, facts):
+        unsent = next((job for job in facts.jobs if job.state in UNSENT), None)
+        return Decision(Action.SUBMIT, Reason.OTHER_ENCODING, unsent)
     if run.is_kept_local and _was_bought_since(entry, facts.result):
         return Decision(Action.COLLECT, Reason.HAS_JOB, facts.result)
 
@@ -158,6 +161,16 @@ def _sends_local_kind(entry: Entry, run: Run, facts: Facts) -> bool:
         return run.sends_any_file
     has_long_sheet = entry.has_long_sheet or (latest is not None and latest.has_long_sheet)
     return has_long_sheet and run.sends_any_file and run.origin != Origin.LOCAL_PARSER
+
+
+def _needs_encoding(entry: Entry, run: Run, facts: Facts) -> bool:
+    """Whether to read a text again with the run's encoding. What the provider has or had is never submitted for it."""
+    if not entry.lacks_encoding(run.encoding) or facts.has_paid_files or any(job.paid_pages for job in facts.jobs):
+        return False
+    if not facts.jobs:
+        return entry.origin == Origin.LOCAL_PARSER or entry.is_all_local
+    latest = facts.jobs[0]
+    return latest.is_completed or latest.state in UNSENT or _is_retryable(latest, run)
 
 
 def _was_bought_since(entry: Entry, result: Job | None) -> bool:

@@ -26,6 +26,8 @@ class Run:
     """``--mode real``, with which encoded text is uploaded too."""
     has_document_id: bool = False
     """With ``--document-id``, another idempotency key does not give another document."""
+    encoding: str | None = None
+    """``--encoding``, if the input may need it."""
     verifies_pages: bool = False
     """The server's local parser is known to verify pages."""
     is_local_only: bool

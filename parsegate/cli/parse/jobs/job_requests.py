@@ -132,10 +132,11 @@ class Jobs:
         return self._record(task, self._server.job(task.job_id))
 
     def _run_for(self, task: Task) -> Run:
+        run = replace(self._run, encoding=task.encoding)
         if not task.stays_local:
-            return self._run
+            return run
         return replace(
-            self._run,
+            run,
             origin=Origin.LOCAL_PARSER,
             is_local_only=task.is_local_only,
             is_kept_local=task.is_kept_local and not task.is_non_document,
@@ -362,6 +363,7 @@ class Jobs:
         run = self._run_for(task)
         entry.origin = run.origin
         entry.server = self._server.name
+        entry.encoding = task.encoding
         entry.fingerprint = task.fingerprints.request
         entry.selection = task.fingerprints.selection
         for _ in range(MAX_USED_KEYS):
@@ -369,7 +371,7 @@ class Jobs:
             try:
                 job = self._send(task)
             except APIError as error:
-                # The key's document was deleted, or was submitted with other tags.
+                # The key's document was deleted, or was submitted with other tags or another encoding.
                 if error.code != "idempotency_key_reused" or run.has_document_id:
                     raise
             else:
@@ -410,6 +412,7 @@ class Jobs:
     def _send(self, task: Task) -> Job:
         item = task.input
         fields = {**self._fields, "correlation_id": task.correlation_id, "idempotency_key": self.key(task)}
+        fields["encoding"] = task.encoding
         fields |= self._local_fields(task)
         if item.is_url:
             return self._with_details(self._server.client.submit(item.location, **fields))

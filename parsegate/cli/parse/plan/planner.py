@@ -45,6 +45,7 @@ class Task:
         signature: the file's size and modification time when it was hashed.
         is_local_only, is_kept_local, is_non_document: why the input is not uploaded. See `Run`.
         has_mode_real: see `Run`.
+        encoding: ``--encoding``, if the input may need it.
         correlation_id: tells a job that this run created from one that its idempotency key brought back.
         is_new: no earlier run saw its job finish, so its cost counts in this one.
         is_renewal_free: see `Facts`. It is found out once, for the plan, because that classifies the pages.
@@ -60,6 +61,7 @@ class Task:
     is_kept_local: bool = False
     is_non_document: bool = False
     has_mode_real: bool = False
+    encoding: str | None = None
     correlation_id: str = field(default_factory=new_command_id)
     is_new: bool = False
     is_renewal_free: bool = False
@@ -162,15 +164,21 @@ class Planner:
                 is_kept_local=item in local.kept,
                 is_non_document=self._withholds(item),
                 has_mode_real=self._fields.get("mode") == Mode.REAL,
+                encoding=self._encoding_for(item),
             )
             origin = Origin.LOCAL_PARSER if task.stays_local else self._server.origin
             if not _is_current(entry, fingerprints, origin):
                 self._start_over(task, origin)
             self._add_provenance(task)
-            if item not in local.may_be_bought and self._is_up_to_date(task.entry, origin):
+            may_change = item in local.may_be_bought or task.entry.lacks_encoding(task.encoding)
+            if not may_change and self._is_up_to_date(task.entry, origin):
                 self._report.unchanged(item.shown, task.entry)
             else:
                 yield task
+
+    def _encoding_for(self, item: Input) -> str | None:
+        encoding = self._fields.get("encoding")
+        return encoding if encoding and item.may_need_encoding() else None
 
     def _add_provenance(self, task: Task) -> None:
         """Complete the entry of an earlier release's result. Its server may no longer have the job."""

@@ -90,14 +90,14 @@ def price_without_routing(files: Iterable[FileQuote], rate: CreditRate) -> Price
 
 
 def price_with_routing(
-    quotes: Quotes, tier: str, options: Mapping[str, Any], prices: Prices, *, reuses_pages: bool
+    quotes: Quotes, tier: str, options: Mapping[str, Any], prices: Prices, *, reuses_pages: bool, encoding: str | None
 ) -> Price:
     """Price the pages that the server lacks as ``parsegate quote`` would."""
     terms = pricing_terms(tier, options, prices)
     inputs = [item for item, file in quotes.items() if file.get("paid_pages") != 0]
     stored = {item: PageSet.parse(file.get("reused_page_ranges")) for item, file in quotes.items()}
     deadline = time.monotonic() + TIME_LIMIT_S
-    with closing(Readers()) as readers:
+    with closing(Readers(encoding=encoding)) as readers:
         # The server has accepted the files' sizes, and would bill each of them.
         estimate = estimate_inputs(
             readers,

@@ -235,7 +235,12 @@ def _price(
     if dry_run and is_routed(sample):
         prices = server_prices(client, read_settings(), sample["tier"])
         return price_with_routing(
-            files, sample["tier"], fields.get("options", {}), prices, reuses_pages=_reuses_pages(sample)
+            files,
+            sample["tier"],
+            fields.get("options", {}),
+            prices,
+            reuses_pages=_reuses_pages(sample),
+            encoding=fields.get("encoding"),
         )
     return price_without_routing(files.values(), read_rate(sample))
 

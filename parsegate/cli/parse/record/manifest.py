@@ -89,6 +89,7 @@ class Entry:
         provenance: of the result. Earlier releases did not say.
         local_kind: a key of `LOCAL_KINDS`, if the result is local because of what the file is.
         missing_pages: those that failed or are cut off. None if there are some, but their numbers were not recorded.
+        encoding: the ``--encoding`` that the file was submitted with.
     """
 
     name: str
@@ -116,6 +117,7 @@ class Entry:
     provenance: Provenance | None = None
     local_kind: str | None = None
     missing_pages: list[int] | None = field(default_factory=list)
+    encoding: str | None = None
 
     def __post_init__(self) -> None:
         # The record stores their values.
@@ -179,6 +181,10 @@ class Entry:
     def has_local_kind(self) -> bool:
         """Whether the result is local because of what the file is. Nothing will add to it."""
         return self.local_kind is not None
+
+    def lacks_encoding(self, encoding: str | None) -> bool:
+        """Whether a run has an encoding for the file that its job was not given. It does not affect a paid result."""
+        return encoding not in (None, self.encoding) and not self.is_paid
 
     def may_be_outdated(self, server_version: int) -> bool:
         """Whether there is a result that no run has found current for the server's version of the local parser."""

@@ -1,0 +1,141 @@
+"""``--encoding`` renews the text files that were guessed, and nothing else. It never buys a page again."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from domain.settings import Routing
+from models.tables import Job
+from tests.integration.folders.history import start_spending
+from tests.support.samples.mixed_pdfs import mixed_pdf
+
+NAMES = "Jörg Müller"
+DOS = ("--encoding", "cp850")
+LOCAL = ("--mode", "local")
+ROUTED = ("--routing", "auto")
+
+
+@pytest.fixture(autouse=True)
+def files(site, history, tmp_path):
+    start_spending(site)
+    Path("in").mkdir(exist_ok=True)
+    Path("in/dos.csv").write_bytes(f"name;note\n{NAMES};{tmp_path.name}\n".encode("cp850"))
+    Path("in/unicode.csv").write_bytes(f"name;note\nZoë;{tmp_path.name}\n".encode())
+    Path("in/page.html").write_bytes(f'<meta charset="windows-1250"><p>Bąk {tmp_path.name}'.encode("cp1250"))
+    Path("in/letter.pdf").write_bytes(mixed_pdf("pT", tmp_path.name))
+
+
+def parse(site, *flags, folder="out"):
+    """Return the names of the files that are new or changed."""
+    outcome = site.run("parse", "in", "-o", folder, "--json", *flags)
+    assert outcome.status == 0, outcome.output
+    lines = [json.loads(line) for line in outcome.output.splitlines() if line.startswith("{")]
+    assert len(lines) == 4
+    return [Path(line["source"]).name for line in lines if line["status"] != "unchanged"]
+
+
+def result(name="dos.md", folder="out"):
+    return Path(folder, name).read_text()
+
+
+@pytest.mark.parametrize("flags", [LOCAL, ROUTED], ids=str)
+def test_it_is_for_the_files_that_state_no_encoding(site, flags):
+    parse(site, *flags, *DOS)
+    assert NAMES in result()
+    assert "Zoë" in result("unicode.md")
+    assert "Bąk" in result("page.md")
+
+
+def test_it_renews_only_the_guessed_file_and_a_later_run_keeps_that(site):
+    parse(site, *LOCAL)
+    assert NAMES not in result()
+    jobs = len(site.jobs())
+
+    assert parse(site, *LOCAL, *DOS) == ["dos.csv"]
+    assert parse(site, *LOCAL, "--encoding", "IBM850") == []
+    assert parse(site, *LOCAL) == []
+    assert NAMES in result()
+    assert len(site.jobs()) <= jobs + 1
+
+
+def test_a_wrong_name_can_be_corrected(site):
+    for name in ("cp850", "windows-1251", "cp850"):
+        assert "dos.csv" in parse(site, *LOCAL, "--encoding", name)
+        assert (NAMES in result()) == (name == "cp850")
+
+
+def test_a_file_that_was_kept_local_is_renewed_locally_by_a_paid_run(site):
+    parse(site, *LOCAL)
+    before = site.billed()
+    assert parse(site, *DOS) == ["dos.csv"]
+    assert (NAMES in result(), site.billed()) == (True, before)
+
+
+def test_a_long_sheet_is_renewed_beside_paid_files(site):
+    Path("in/dos.csv").write_bytes(("name;note\n" + f"{NAMES};{'paid in full ' * 8}\n" * 6000).encode("cp850"))
+    parse(site)
+    before = site.billed()
+    assert NAMES not in result()
+
+    assert parse(site, *DOS) == ["dos.csv"]
+    parse(site, *DOS, folder="new")
+    assert (NAMES in result(), NAMES in result(folder="new"), site.billed()) == (True, True, before)
+
+
+@pytest.mark.parametrize("flags", [(), ROUTED], ids=str)
+def test_a_paid_result_is_not_bought_again_in_any_folder(site, flags):
+    parse(site, *flags)
+    before = site.billed()
+    Job.update(work_key=None).execute()  # as after the reuse period
+
+    assert parse(site, *flags, *DOS) == []
+    parse(site, *flags, *DOS, folder="new")
+    parse(site, *flags, "--encoding", "cp1252", folder="third")
+    assert result() == result(folder="new") == result(folder="third")
+    assert site.billed() == before
+
+
+def test_leaving_it_out_buys_nothing_again(site):
+    parse(site, *DOS)
+    before = site.billed()
+    Job.update(work_key=None).execute()
+    assert parse(site) == []
+    parse(site, folder="new")
+    assert site.billed() == before
+
+
+def test_a_file_that_waits_for_budget_is_routed_with_it(site):
+    arguments = ("parse", "in/dos.csv", "-o", "out", *ROUTED)
+    before = site.billed()
+    with site.budget(0):
+        assert "1 deferred" in site.run(*arguments).output
+        outcome = site.run(*arguments, *DOS)
+    site.finish_jobs()
+    assert (outcome.status, NAMES in result(), site.billed()) == (0, True, before)
+
+
+def test_prices_count_the_file_as_local(site):
+    dry_run = ("parse", "in/dos.csv", "-o", "out", "--dry-run", *ROUTED)
+    assert site.run(*dry_run).price > 0
+    assert site.run(*dry_run, *DOS).price == 0
+    for command in (("quote", "--offline"), ("quote", *ROUTED), ("compare", "--dry-run")):
+        guessed, stated = (site.run(*command, "in/dos.csv", *flags) for flags in ((), DOS))
+        assert (guessed.status, stated.status) == (0, 0)
+        assert "encoding" not in stated.output
+        assert guessed.output != stated.output
+
+
+def test_submit_states_it(site):
+    outcome = site.run("submit", "in/dos.csv", "--json", *DOS, routing=Routing.AUTO)
+    assert outcome.status == 0, outcome.output
+    site.finish_jobs()
+    [job] = site.jobs()
+    assert (job["local_pages"], job["credits"], job["warnings"]) == (1, 0, [])
+
+
+@pytest.mark.parametrize("command", ["parse", "submit", "quote", "compare"])
+@pytest.mark.parametrize("name", ["windows-9999", "base64", ""])
+def test_an_unknown_name_is_refused_before_anything_is_sent(site, command, name):
+    outcome = site.run(command, "in/dos.csv", "--encoding", name)
+    assert (outcome.status, "--encoding" in outcome.output, site.jobs()) == (2, True, [])
