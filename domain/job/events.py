@@ -371,12 +371,16 @@ class CostReported(Event):
 
 
 class CostCorrected(Event):
-    """The real cost of an attempt with an assumed cost is known. `again` overrides any other settled cost too."""
+    """The real cost of an attempt with an assumed cost is known. `again` overrides any other settled cost too.
+
+    `is_manual` marks an amount that an operator entered. It is no bill, so it opens no discrepancy.
+    """
 
     attempt_id: UUID
     billed: Millicredits
     why: str
     again: bool = False
+    is_manual: bool = False
 
 
 class ZeroCostsChecked(Event):

@@ -423,7 +423,7 @@ def _cost_corrected(event: events.CostCorrected, change: Change) -> None:
     was_free = attempt.billed == 0 and event.billed > 0
     if was_free and attempt.parsed_pages and change.snapshot.job.provenance == Provenance.CACHED:
         change.job["provenance"] = Provenance.REAL  # Its zero was taken for a hit in the provider's cache.
-    if event.billed > attempt.estimate:
+    if event.billed > attempt.estimate and not event.is_manual:
         change.drifts.append(Drift(event.attempt_id, DriftKind.OVER_RESERVATION, event.billed))
 
 

@@ -77,11 +77,14 @@ class DriftPage(Page):
         try:
             explanation = _parse_explanation(fields)
             with only_field("billed_credits"):  # Only an assumed cost can be corrected.
-                await run_in(self._pool, self._drifts.explain, drift_id, explanation, bearer_of(req))
+                explained = await run_in(self._pool, self._drifts.explain, drift_id, explanation, bearer_of(req))
         except RequestRejected as error:
             await self._render_page(req, resp, "drift.html", _drift_loader(drift_id, fields), form_error=error)
             return
-        redirect(resp, f"{DRIFTS_PATH}?done=explained")
+        if explanation.billed_credits is not None and explanation.billed_credits > explained.priced_credits:
+            redirect(resp, f"{DRIFTS_PATH}/{drift_id}")  # That page asks to check the amount.
+        else:
+            redirect(resp, f"{DRIFTS_PATH}?done=explained")
 
 
 def _drift_loader(drift_id: int, fields: Mapping[str, str]) -> PageLoader:
@@ -94,6 +97,7 @@ def _drift_loader(drift_id: int, fields: Mapping[str, str]) -> PageLoader:
             "advice": advice_for(DriftKind(row.kind), wrong_price, formatter.settings.prices_at(formatter.now)),
             "may_explain": viewer.is_admin,
             "may_correct": row.attempt.assumed or drifts.is_manually_explained(row),
+            "is_entered_above_reservation": drifts.is_entered_above_reservation(row),
             "fields": fields,
             "most_words": MAX_EXPLANATION_LENGTH,
         }

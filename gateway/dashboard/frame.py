@@ -87,7 +87,7 @@ NOTICES: Final[Mapping[str, str]] = {
     "dropped": "Message dropped.",
     "budget": "Budget saved.",
     "budget_removed": "Budget removed.",
-    "budget_unused": "Budget saved, but no token or job has this name or id yet. Check the spelling.",
+    "budget_unused": "Budget saved.",
     "explained": "Explanation saved.",
     "token_saved": "Token saved.",
     "token_revoked": "Token revoked.",

@@ -56,6 +56,23 @@ def is_manually_explained(drift: Drift) -> bool:
     return DriftKind(drift.kind) in _RECHECKED_KINDS and drift.explained_by is not None
 
 
+def find_outdated_excess(attempt_id: UUID, cost: Millicredits) -> Sequence[int]:
+    """Return the id of an attempt's drift about a bill above its reservation, if its corrected `cost` is not above it.
+
+    Releases up to 0.14 opened such a drift for an amount that an operator had entered.
+    """
+    query = Drift.select(Drift.drift_id).where(
+        Drift.attempt == attempt_id, Drift.kind == DriftKind.OVER_RESERVATION, Drift.priced >= cost
+    )
+    with reading():
+        return list(query.scalars())
+
+
+def is_entered_above_reservation(drift: Drift) -> bool:
+    """Return whether an operator entered a cost above the reservation, which is often a typing error."""
+    return is_manually_explained(drift) and (drift.attempt.billed or 0) > drift.priced
+
+
 def find_pending_rechecks(job_id: UUID) -> Sequence[Drift]:
     """Return the job's drifts that are still scheduled for a provider check."""
     with reading():

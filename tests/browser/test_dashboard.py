@@ -24,7 +24,7 @@ from models.money import drifts
 from tests.browser.conftest import Visit
 from tests.browser.day import NOON, drifted, overbilled, seed_activity, seed_failures, spend
 from tests.browser.forms import open_forms
-from tests.support.browser_cases import BOTH_WAYS, HOSTILE, NARROW, SOON_MS, WIDE
+from tests.support.browser_cases import BOTH_WAYS, HOSTILE, NARROW, PHONE_AND_DESKTOP, SOON_MS, WIDE
 from tests.support.dead_letters import DeadLetterQueues
 
 DRAWN: Final = "document.querySelector('#chart canvas').toDataURL()"
@@ -408,3 +408,34 @@ def test_forms_work_if_a_proxy_sets_no_referrer(visit: Visit) -> None:
     page.reload()
     page.get_by_role("button", name="Log out").click()
     expect(page.get_by_label("Token")).to_be_visible()
+
+
+@PHONE_AND_DESKTOP
+def test_a_mistyped_actual_cost_is_pointed_out_and_opens_no_second_discrepancy(visit: Visit, capture) -> None:
+    page = visit.log_in()
+    before = drifts.count_open()
+
+    def save(credits: str) -> None:
+        page.get_by_role("textbox", name="Explanation").fill("By their mail")
+        page.get_by_label("Actual cost in credits").fill(credits)
+        page.get_by_role("button", name="Save").click()
+
+    page.goto(f"{visit.gateway.url}/dashboard/drifts/1")
+    save("9000")
+    expect(page.locator("#check-cost")).to_contain_text("9,000 credits")
+    assert drifts.count_open() == before - 1
+    capture(page, "mistyped-cost")
+    save("9")
+    expect(page.get_by_role("status").first).to_have_text(NOTICES["explained"])
+    assert (drifts.count_open(), drifts.get_drift(1).attempt.billed) == (before - 1, 9000)
+
+
+def test_an_invalid_limit_on_jobs_is_named_in_words(visit: Visit) -> None:
+    visit.expected.append("status of 422")
+    page = visit.log_in()
+    page.goto(f"{visit.gateway.url}/dashboard/service")
+    page.locator("#limit").select_option("in_flight")
+    page.locator("#value").fill("10/s")
+    page.get_by_role("button", name="Set limit").click()
+    expect(page.get_by_role("alert")).to_contain_text("jobs at once")
+    assert "in_flight" not in page.locator("main").inner_text()

@@ -261,9 +261,12 @@ class DriftService(Service):
                     billed=Millicredits(int(note.billed_credits * MILLI)),
                     why=f"{bearer.name}: {note.explanation}",
                     again=drifts.is_manually_explained(drift),
+                    is_manual=True,
                 )
                 if not apply(snapshot, correction, environment):
                     raise RequestConflict("This cost is confirmed. Only an assumed cost can be corrected.")
+                outdated = drifts.find_outdated_excess(drift.attempt_id, correction.billed)
+                drifts.explain_open(outdated, note.explanation, now=now, by=bearer.name)
             drifts.explain(drift, note.explanation, now=now, by=bearer.name)
             also_explained = drifts.explain_open(others, note.explanation, now=now, by=bearer.name)
         response = ExplainedResponse.from_drift(drifts.get_drift(drift_id))

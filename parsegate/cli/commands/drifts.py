@@ -11,6 +11,7 @@ import click
 from parsegate.cli.commands.parameters import CREDITS
 from parsegate.cli.connection import call, call_once, connect
 from parsegate.cli.data_choice import reads_data
+from parsegate.cli.formatting import pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id
 from parsegate.cli.output import json_option, print_json
 
@@ -68,6 +69,11 @@ def explain_drift(drift_id: int, words: str, billed: Decimal | None, same_price:
         print_json(drift)
         return
     _print_drifts([drift])
+    if billed is not None and drift["settled_credits"] > drift["priced_credits"]:
+        click.echo(
+            f"That is more than the reservation of {pluralize(drift['priced_credits'], 'credit')}, and counts against "
+            "the budgets. If it was mistyped, repeat the command with the right --billed."
+        )
     if same_price:
         click.echo(f"Other discrepancies explained: {len(drift['also_explained']):,}.")
 

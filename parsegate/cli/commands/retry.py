@@ -16,6 +16,7 @@ from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_ids
 from parsegate.cli.local_mode import hand_over_local_files, read_status, upload_local_option
 from parsegate.cli.output import json_option, print_json
+from parsegate.cli.unknown_tenant import warn_if_unknown
 from parsegate_client import Client, Conflict, InvalidRequest, NotFound, PermissionDenied
 
 PAGE_SIZE: Final = 1000
@@ -103,7 +104,10 @@ def _request_body(tier: str | None, *, upload_local: bool) -> dict[str, Any]:
 def _find_unretried(client: Client, states: Sequence[str], since: str | None, tenant: str | None) -> list[str]:
     """Return the job ids, oldest first. The list is complete before any retry can join it."""
     jobs = client.jobs(state=states, latest=True, since=since, tenant=tenant, limit=PAGE_SIZE)
-    return [job.job_id for job in jobs][::-1]
+    job_ids = [job.job_id for job in jobs][::-1]
+    if not job_ids:
+        warn_if_unknown(client, tenant)
+    return job_ids
 
 
 def _quote_all(client: Client, job_ids: Sequence[str], body: Json) -> tuple[dict[str, Json], bool]:

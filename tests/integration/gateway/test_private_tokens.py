@@ -202,7 +202,7 @@ def test_api_and_dashboard_create_private_tokens(user):
     for name, fields in forms.items():
         admin.call("POST", "/dashboard/tokens/new", data={"name": name, "scope": "read", **fields}).raise_for_status()
     assert {token["name"] for token in admin.get("/v1/tokens")["items"] if token["private"]} == {"api", "default"}
-    assert 'value="private" checked' in admin.call("GET", "/dashboard/tokens/new").text
+    assert 'name="visibility" value="" checked' in admin.call("GET", "/dashboard/tokens/new").text
 
 
 @pytest.mark.parametrize("fields", [{}, {"user": " "}, {"user": "0" * 32}, {"user": "alice", "scope": "admin"}])

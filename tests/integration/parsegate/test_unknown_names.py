@@ -31,7 +31,7 @@ def run(gateway, *arguments):
 
 
 def test_a_misspelt_tenant_gets_its_near_match_instead_of_an_empty_answer(gateway):
-    for command in LISTS:
+    for command in (*LISTS, ["jobs", "retry", "--state", "failed"]):
         for name in ("Acme", "acne"):
             result = run(gateway, *command, "--tenant", name)
             assert (result.stdout, "'acme'" in result.stderr) == ("", True)

@@ -42,7 +42,7 @@ def test_every_kind_of_budget_is_created_and_audited(site):
     ):
         answer = admin.send("budgets/new", **fields)
         is_unused = key.startswith(("tenant", "user"))
-        assert answer.headers["location"] == f"/dashboard/budgets?done=budget{'_unused' * is_unused}"
+        assert answer.headers["location"].split("&")[0] == f"/dashboard/budgets?done=budget{'_unused' * is_unused}"
         [change] = list_changes(1)
         assert (balance(key).amount, change.what, change.subject, change.initiator) == (
             amount,

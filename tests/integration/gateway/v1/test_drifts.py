@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from structlog.testing import capture_logs
 
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
@@ -94,17 +93,29 @@ def test_explained_drift_is_not_rechecked(gateway: Gateway) -> None:
     assert drifts.get_drift(known.drift_id).due_at is None
 
 
-def test_manual_amount_above_reservation_creates_new_drift(gateway: Gateway) -> None:
+def test_a_mistyped_amount_opens_no_second_drift(gateway: Gateway) -> None:
     assumed()
     (drift,) = listed(gateway)
     path = f"/v1/drifts/{drift['drift_id']}/explain"
-    with capture_logs() as lines:
-        result = gateway.client(TokenScope.ADMIN).post(path, json={"explanation": "their mail", "billed_credits": 45})
-    assert result.json()["settled_credits"] == 45
-    (left,) = listed(gateway)
-    assert (left["kind"], left["priced_credits"], left["billed_credits"]) == ("over_reservation", 30, 45)
-    assert [line["drift"] for line in lines if "drift" in line and line["log_level"] == "error"] == [left["kind"]]
+    for billed in (3000, 30):
+        result = gateway.client(TokenScope.ADMIN).post(path, json={"explanation": "mail", "billed_credits": billed})
+        assert result.json()["settled_credits"] == billed
+        assert [each["drift_id"] for each in listed(gateway, "?all=true")] == [drift["drift_id"]]
+    assert get_balance(GLOBAL_DAY, host_now(), ZONE).spent == 30_000
     assert ledger_check.find_ledger_inconsistencies() == []
+
+
+def test_the_correction_closes_the_second_drift_that_an_earlier_release_opened(gateway: Gateway) -> None:
+    attempt, http = assumed(), gateway.client(TokenScope.ADMIN)
+    (drift,) = listed(gateway)
+    path = f"/v1/drifts/{drift['drift_id']}/explain"
+    http.post(path, json={"explanation": "mail", "billed_credits": 3000}).raise_for_status()
+    drifts.record_drift(attempt, DriftKind.OVER_RESERVATION, Millicredits(3_000_000), now=host_now())
+    assert len(listed(gateway)) == 1
+
+    http.post(path, json={"explanation": "mistyped", "billed_credits": 30}).raise_for_status()
+
+    assert listed(gateway) == []
 
 
 @pytest.mark.parametrize(
