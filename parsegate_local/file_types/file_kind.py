@@ -70,6 +70,7 @@ _TEXT_SUFFIXES: Final[dict[str, FileKind]] = {
     ".tsv": "csv",
     ".tab": "csv",
 }
+_PLAIN_TEXT_SUFFIXES: Final = frozenset({".txt", ".text", ".xml", ".adoc", ".asciidoc", ".org", ".textile", ".wiki"})
 _SOURCES: Final = (
     "astro bash bat c cc cfg cjs cmd conf cpp cs cshtml css dart diff ejs env erb ex exs ftl go gsp h haml handlebars "
     "hbs heex hpp hs ini j2 java jinja jinja2 js json jsonl jsx kt liquid log lua mdx mjs mustache ndjson njk patch "
@@ -142,6 +143,11 @@ def may_be_text(head: bytes) -> bool:
 def is_source_name(filename: str) -> bool:
     """Whether a name is that of source code or a log, such as ``index.php`` or ``app.log.1``."""
     return original_suffix(filename) in _SOURCE_SUFFIXES | _SERVER_PAGE_SUFFIXES
+
+
+def has_text_name(filename: str) -> bool:
+    """Whether a name is that of plain text, markup, a table in text, or source code."""
+    return file_suffix(filename) in _PLAIN_TEXT_SUFFIXES | _TEXT_SUFFIXES.keys() or is_source_name(filename)
 
 
 def has_few_controls(raw: bytes) -> bool:

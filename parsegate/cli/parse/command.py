@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -18,23 +18,26 @@ from parsegate.cli.local_mode import fields_for_inputs, upload_local_option
 from parsegate.cli.output import print_location_warnings
 from parsegate.cli.parse.decisions.actions import Action
 from parsegate.cli.parse.decisions.outdated_results import RENEWAL_WARNINGS
+from parsegate.cli.parse.drive.comparison import Comparison
+from parsegate.cli.parse.drive.named_folders import NamedFolders
 from parsegate.cli.parse.inputs.finder import Finder, Input
 from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.jobs.interruption import stopping_like_ctrl_c
 from parsegate.cli.parse.jobs.job_requests import Jobs
-from parsegate.cli.parse.kept_local.local_choices import LocalChoices
+from parsegate.cli.parse.kept_local.local_inputs import find_local_inputs
 from parsegate.cli.parse.kept_local.local_only import LocalOnly
-from parsegate.cli.parse.plan.planner import LocalInputs, Plan, Planner, Version, read_inputs
+from parsegate.cli.parse.plan.planner import Plan, Planner, Version, read_inputs
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.pricing.quote import check_fields, is_routed, price_plan, quote_lines
 from parsegate.cli.parse.record.manifest import Manifest, Origin, open_manifest
+from parsegate.cli.parse.report.guessed_files import RepeatableCommand, note_guessed_files
 from parsegate.cli.parse.report.json_lines import JsonLines
 from parsegate.cli.parse.report.printed_result import check_single, output_folder, print_result
 from parsegate.cli.parse.report.progress import TRUNCATED_SOURCE_WARNING, Report
 from parsegate.cli.parse.results.file_names import FORMATS
 from parsegate.cli.parse.results.paid_results import discard_replaced, set_aside
-from parsegate.cli.parse.results.pruning import Leftover, Pruner, check_can_prune, check_inputs_were_read
-from parsegate.cli.parse.results.stale import NamedFolders
+from parsegate.cli.parse.results.prune_checks import Pruning, check_can_prune, check_inputs_were_read, check_losses
+from parsegate.cli.parse.results.pruning import Leftover, Pruner
 from parsegate.cli.parse.results.writer import Writer
 from parsegate.cli.parse.server.interface import Server
 from parsegate.cli.quote_notes import read_rate
@@ -44,7 +47,7 @@ MODES: Final = {"local": Mode.LOCAL, "real": Mode.REAL, "hybrid": Mode.HYBRID}
 NO_INPUTS: Final = "Found no documents to parse. Hidden files and earlier results are skipped."
 
 
-@click.command()
+@click.command(cls=RepeatableCommand)
 @click.argument("paths", metavar="PATH...", nargs=-1, required=True, type=click.Path(readable=False))
 @click.option(
     "-o",
@@ -74,6 +77,7 @@ NO_INPUTS: Final = "Found no documents to parse. Hidden files and earlier result
 @click.option("--simulator", is_flag=True, help="Use the bundled simulator instead of LlamaParse, at no cost.")
 @click.option("--retry-failed", is_flag=True, help="Also retry documents that failed permanently. May be billed.")
 @click.option("--prune", is_flag=True, help="Remove the unedited results of files that are gone or excluded.")
+@click.option("--force-prune", is_flag=True, help="Like --prune, even if most of a folder's files are gone.")
 @click.option("--json", "as_json", is_flag=True, help="Print a line of JSON for each file. Needs -o.")
 @click.option("--dry-run", is_flag=True, help="Show the quote and what --prune would remove, without doing either.")
 def parse(
@@ -88,6 +92,7 @@ def parse(
     simulator: bool,
     retry_failed: bool,
     prune: bool,
+    force_prune: bool,
     as_json: bool,
     dry_run: bool,
 ) -> None:
@@ -104,7 +109,7 @@ def parse(
 
     Example: parsegate parse contracts -o parsed
     """
-    _check_output(output, {"--prune": prune, "--json": as_json})
+    _check_output(output, {"--prune": prune, "--force-prune": force_prune, "--json": as_json})
     settings, formats = read_settings(), list(dict.fromkeys(formats))
     print_location_warnings(settings)
     report = Report(None if output is None else Path(output), formats, as_json=as_json)
@@ -114,27 +119,35 @@ def parse(
     run_mode = None if mode is None else MODES[mode]
     fields = {**fields, **fields_for_inputs(paths, run_mode)}
     try:
-        with stopping_like_ctrl_c(), output_folder(output) as folder, open_manifest(folder, report.note) as manifest:
+        with (
+            stopping_like_ctrl_c(),
+            output_folder(output) as folder,
+            open_manifest(folder, report.note, dry_run=dry_run) as manifest,
+        ):
             finder = Finder(manifest, settings.data_dir, report.failed, report.note, exclude)
             inputs = finder.find(paths, stdin_name)
             finder.warn_of_named_keys()
             adds_tag = has_local_only_tag(fields.get("tags", ())) and not dry_run
             keys_to_tag = finder.key_inputs if adds_tag else []
             folders = NamedFolders(finder, inputs, manifest)
-            prune = prune and check_can_prune(finder, folders, report)
+            prune = (prune or force_prune) and check_can_prune(finder, report)
             if not inputs and not keys_to_tag and not manifest.may_have_unfinished_jobs():
                 raise RequestRejected(NO_INPUTS)
             if report.is_printed:
                 check_single(len(inputs), "documents")
             check_document_id(fields, len(inputs))
+            documents = [item for item in inputs if item not in folders.emptied]
             with report.progress("Reading"):
-                versions = read_inputs(inputs, report)
-            prune = prune and check_inputs_were_read([item for item in inputs if item not in versions], report)
-            local_only = LocalOnly(versions, manifest, fields, report, dry_run=dry_run)
+                versions = read_inputs(documents, report)
+            prune = prune and check_inputs_were_read([item for item in documents if item not in versions], report)
+            contents = {item: version.content for item, version in versions.items()}
+            drive = Comparison(finder, folders, documents, contents, manifest)
+            local_only = LocalOnly(versions, manifest, drive, fields, report, dry_run=dry_run)
             local_only.read_record(inputs)
             local_only.add_left_out(keys_to_tag)
-            steps = _Steps(inputs, versions, local_only, manifest, report, fields, formats, retry_failed, dry_run)
-            steps.prepare_record(folders, as_json=as_json)
+            if as_json:
+                manifest.changes.start_recording()
+            steps = _Steps(drive, versions, local_only, manifest, report, fields, formats, retry_failed, dry_run)
             with plan_run(
                 steps.plan,
                 settings,
@@ -153,7 +166,7 @@ def parse(
                 if not dry_run:
                     run.start_work()
                     steps.carry_out(run)
-                leftovers = steps.clean_up(run, folders, prune=prune)
+                leftovers = steps.clean_up(run, prune=prune, is_forced=force_prune)
                 if as_json:
                     steps.print_json(run, leftovers)
                 steps.finish(run)
@@ -176,9 +189,9 @@ def _check_output(output: str | None, flags: Mapping[str, bool]) -> None:
 
 @dataclass
 class _Steps:
-    """The steps of one run, in order. `plan` adds the mode to `fields`, and gets `sample` from `check_fields`."""
+    """The steps of one run, in order. `plan` adds the mode to `fields`, and sets `sample` and `guessed`."""
 
-    inputs: Sequence[Input]
+    drive: Comparison
     versions: Mapping[Input, Version]
     local_only: LocalOnly
     manifest: Manifest
@@ -188,35 +201,38 @@ class _Steps:
     retry_all: bool
     dry_run: bool
     sample: Mapping[str, Any] = field(default_factory=dict)
-
-    def prepare_record(self, folders: NamedFolders, *, as_json: bool) -> None:
-        """Record what later runs need to find stale results and unreported changes."""
-        if self.dry_run:
-            return
-        folders.remember()
-        if as_json:
-            self.manifest.changes.start_recording()
+    guessed: Collection[Input] = ()
 
     def plan(self, server: Server, earlier: EarlierJobs) -> Plan:
         """Find the inputs that stay local, and decide for every input."""
         self.fields = {**self.fields, **server.mode.fields}
         self.local_only.protect_earlier_jobs(server)
         self.sample = check_fields(server.client, self.fields)
-        local = self._find_local_inputs(server)
+        local = find_local_inputs(
+            server,
+            self.manifest,
+            self.drive,
+            self.versions,
+            self.local_only,
+            self.report,
+            self.fields.get("user_id"),
+            dry_run=self.dry_run,
+        )
+        self.guessed = local.guessed
         # This comes after the search for tags, so that an expired document still keeps its file local.
-        if self.inputs and not self.dry_run:
+        if self.drive.inputs and not self.dry_run:
             server.host.begin_cleanup()
         if not server.is_trial and not self.dry_run:
             self._forget_simulated_jobs()
         jobs = self._jobs(server)
         planner = Planner(self.manifest, jobs.writer, self.fields, server, self.report, is_routed=jobs.is_routed)
         with self.report.progress("Pricing"):
-            decisions = {task: jobs.preview(task) for task in planner.tasks(self.versions, local)}
+            decisions = {task: jobs.preview(task) for task in planner.tasks(self.versions, self.drive, local)}
             earlier.resume(decisions, jobs)
         submitted = (task for task, decision in decisions.items() if decision.action is Action.SUBMIT)
         first_requests = (task for task in submitted if not decisions[task].repeats_request)
         keys = [jobs.key(task) for task in first_requests if not jobs.passes_over_paid_jobs(task)]
-        return Plan({item.source for item in self.inputs}, decisions, keys)
+        return Plan({item.source for item in (*self.drive.inputs, *self.drive.named.emptied)}, decisions, keys)
 
     def show_price(self, run: PlannedRun) -> None:
         """Show the price of the plan, and of the earlier jobs that go on."""
@@ -253,50 +269,43 @@ class _Steps:
         rate = read_rate(self.sample)
         self.report.summary(rate.usd_per_credit, is_server_temporary=run.server.host.is_temporary, cost=cost)
 
-    def clean_up(self, run: PlannedRun, folders: NamedFolders, *, prune: bool) -> list[Leftover]:
+    def clean_up(self, run: PlannedRun, *, prune: bool, is_forced: bool) -> list[Leftover]:
         """Report or prune the stale results, and discard those that were set aside and are no longer needed."""
         decisions = run.plan.decisions
-        unserved = [item for item in self.inputs if item.shown in self.report.problems]
+        unserved = [item for item in self.drive.inputs if item.shown in self.report.problems]
         unserved += [task.input for task, decision in decisions.items() if decision.action is Action.REFUSE]
         running = {job.job_id for job in (*run.earlier.left_out, *run.earlier.continued)}
-        pruner = Pruner(self.manifest, self.report, self.versions, unserved, running, dry_run=self.dry_run)
-        stale = folders.find_stale()
-        leftovers = pruner.run(stale, prune=prune)
+        pruner = Pruner(self.manifest, self.report, self.drive, unserved, running, dry_run=self.dry_run)
+        stale = self.drive.find_stale()
+        pruning = Pruning.NONE
+        if prune:
+            pruning = check_losses(stale, self.drive, self.manifest, self.report, is_forced=is_forced)
+        leftovers = pruner.run(stale, pruning)
         if not self.dry_run:
             without_result = {task.fingerprints.content for task in decisions if not task.entry.outputs}
-            discard_replaced(self.manifest, without_result, {one.entry.name for one in stale})
+            discard_replaced(self.manifest, without_result, prune=pruning is not Pruning.NONE)
         return leftovers
 
     def print_json(self, run: PlannedRun, leftovers: Sequence[Leftover]) -> None:
         lines = JsonLines(self.manifest, self.report, run.plan.decisions, run.costs, dry_run=self.dry_run)
-        lines.print(self.inputs, leftovers, read_rate(self.sample).usd_per_credit)
+        lines.print(self.drive.inputs, leftovers, read_rate(self.sample).usd_per_credit)
 
     def finish(self, run: PlannedRun) -> None:
         """Say which inputs stayed local, and print the result if there is no output folder."""
         server = run.server
-        planned = sum(task.is_kept_local and not task.is_non_document for task in run.plan.decisions)
+        chosen = (task for task in run.plan.decisions if task.is_kept_local and not task.is_guessed)
+        planned = sum(not task.is_non_document for task in chosen)
         self.report.note_kept_local(is_local_run=server.mode.is_local, planned=planned if self.dry_run else 0)
+        note_guessed_files(list(filter(self._can_be_bought, self.drive.inputs)), self.report, dry_run=self.dry_run)
         if not self.dry_run or not self.local_only.has_tag:
             self.local_only.summarize(server)
         if self.report.is_printed:
-            print_result(self.inputs[0], self.formats[0], self.manifest, self.report)
+            print_result(self.drive.inputs[0], self.formats[0], self.manifest, self.report)
 
-    def _find_local_inputs(self, server: Server) -> LocalInputs:
-        on_server = self.local_only.ask_server(server)
-        tagged = self.local_only.inputs
-        untagged = {item: version for item, version in self.versions.items() if item not in tagged}
-        choices = LocalChoices(self.manifest, server, untagged, on_server)
-        chosen = choices.find()
-        if not self.dry_run:
-            choices.remember(chosen, self.fields.get("user_id"))
-        if server.mode.uploads_local:
-            return LocalInputs(tagged)
-        kept = {item for item in chosen if not choices.has_paid_result(item)}
-        for item in kept:
-            self.report.chosen_local(item.shown)
-        if server.mode.is_local_by_choice:
-            return LocalInputs(tagged)
-        return LocalInputs(tagged, kept, {item for item in kept if untagged[item].content not in on_server})
+    def _can_be_bought(self, item: Input) -> bool:
+        """Whether nothing but a guess keeps an input from the provider."""
+        entry = self.manifest.by_source(item.source) if item in self.guessed else None
+        return entry is not None and not entry.has_local_kind and not entry.is_paid
 
     def _jobs(self, server: Server) -> Jobs:
         writer = Writer(self.manifest, server.client, self.formats, with_files=not self.report.is_printed)

@@ -69,7 +69,10 @@ def test_an_edited_file_stays_local_after_its_project_has_moved(history, site, m
     move("old", "new")
     write("new/in/hr/a.pdf", "new/in/hr/b.pdf")
     shutil.rmtree("new/in/public")
-    assert uploads(site, "parse", f"new/{later}", "-o", "new/out") == ["b.pdf"]
+    command = ("parse", f"new/{later}", "-o", "new/out")
+    bought = uploads(site, *command)
+    assert bought == ([] if move is shutil.move else ["b.pdf"])  # If a.pdf is gone, b.pdf may be that file.
+    assert bought + uploads(site, *command, "--upload-local") == ["b.pdf"]
 
 
 @pytest.mark.slow

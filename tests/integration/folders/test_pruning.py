@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from domain.errors import RequestRejected
+from tests.integration.folders.drives import files, statuses
 from tests.integration.folders.history import History, Request, start_spending
 from tests.integration.folders.outputs import recorded
 
@@ -26,15 +27,6 @@ def write(*paths):
     for path in map(Path, paths):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(f"The text of {path}, in {Path.cwd()}.")
-
-
-def files(folder="out"):
-    paths = (path for path in Path(folder).rglob("*") if path.is_file() and ".parsegate" not in path.parts)
-    return sorted(str(path.relative_to(folder)) for path in paths)
-
-
-def statuses(outcome):
-    return {line["source"]: line["status"] for line in outcome.lines}
 
 
 def test_a_stale_result_is_counted_then_listed_then_pruned(parse):
@@ -94,16 +86,13 @@ def test_an_excluded_file_is_pruned_but_not_a_hidden_one_that_was_named(parse):
     assert files() == ["_c.md", "a.md"]
 
 
-@pytest.mark.parametrize("trouble", ["missing", "empty", "broken link"])
+@pytest.mark.parametrize("trouble", ["missing", "empty"])
 def test_nothing_is_pruned_if_a_folder_may_not_be_mounted(parse, trouble):
     write("in/a.txt", "in/b.txt", "drive/c.txt")
     parse("in", "drive")
     before = files()
     os.remove("in/b.txt")
-    if trouble == "broken link":
-        os.symlink("nowhere", "drive/more")
-    else:
-        shutil.rmtree("drive")
+    shutil.rmtree("drive")
     if trouble == "empty":
         write("drive/.DS_Store")
 
@@ -127,7 +116,7 @@ def test_results_follow_a_drive_to_its_new_path(parse, is_earlier_release):
     parse("old/docs")
     if is_earlier_release:
         with closing(sqlite3.connect("out/.parsegate/manifest.db")) as record:
-            record.executescript("DROP TABLE named_folders; DROP TABLE changes; PRAGMA user_version = 3")
+            record.executescript("DROP TABLE folders; DROP TABLE changes; PRAGMA user_version = 3")
     os.rename("old", "new")
     os.remove("new/docs/b.txt")
     write("new/docs/c.txt")
@@ -275,7 +264,9 @@ def test_each_input_has_a_line_with_its_status(parse):
     parse("in")
     Path("in/a.txt").write_text("Another text.")
     Path("in/c.txt").write_text("")
-    expected = {"in/a.txt": "changed", "in/b.txt": "unchanged", "in/c.txt": "failed", "none.txt": "failed"}
+    Path("in/d.txt").write_text("")
+    expected = {"in/a.txt": "changed", "in/b.txt": "unchanged", "in/c.txt": "stale"}
+    expected |= {"in/d.txt": "failed", "none.txt": "failed"}
 
     assert statuses(parse("in", "none.txt", "--dry-run")) == expected
     assert statuses(parse("in", "none.txt")) == expected

@@ -9,7 +9,7 @@ from typing import Final
 from domain.errors import RequestRejected
 from domain.job.document_extensions import has_document_extension
 from parsegate_local.examined_file import ExaminedFile
-from parsegate_local.file_types.file_kind import file_size, file_suffix, reject_media
+from parsegate_local.file_types.file_kind import file_size, file_suffix, has_text_name, reject_media
 from parsegate_local.file_types.lfs_pointers import reject_lfs_pointer
 from parsegate_local.file_types.non_documents import has_json_name
 from parsegate_local.pool import ParserInternalError, ParserPool
@@ -42,6 +42,14 @@ _SHORTCUT_SUFFIXES: Final = frozenset(
 def is_clutter(name: str) -> bool:
     """Whether a file or folder is hidden, or is one that a system or a program keeps for itself."""
     return _CLUTTER.fullmatch(name) is not None
+
+
+def is_empty_text(path: str) -> bool:
+    """Whether a file is empty, and is text by its name. An empty file of another type may be a placeholder."""
+    try:
+        return os.path.getsize(path) == 0 and has_text_name(path)
+    except OSError:
+        return False
 
 
 def has_readable_type(path: str, parsers: ParserPool) -> bool:

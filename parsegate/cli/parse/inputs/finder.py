@@ -102,7 +102,8 @@ class Finder:
     files that it left out because neither parser reads their type. `key_inputs` has the private keys that it left out,
     which are all but those that an argument names. `excluded` has the `Input.source` of these keys, and of each
     file, folder and URL that ``--exclude`` left out. `folders` has the arguments that are folders, and `unreadable` the
-    paths that are missing or could not be listed.
+    paths that are missing or could not be listed, apart from dead links. `pattern_roots` has the absolute folders in
+    which patterns start, and `base` the one in which the labels do.
 
     Args:
         manifest: of the output folder. Without one, standard input cannot be read.
@@ -127,6 +128,8 @@ class Finder:
         self.excluded: set[str] = set()
         self.folders: list[str] = []
         self.unreadable: list[str] = []
+        self.pattern_roots: set[str] = set()
+        self.base = ""
         self._manifest = manifest
         self._data_dir = data_dir.resolve()
         self._fail = fail
@@ -172,9 +175,9 @@ class Finder:
         self._exclude.reject_lists()
         if self.excluded:
             self._note(describe_excluded(self.excluded))
-        base = os.path.commonpath(roots) if roots else ""
+        self.base = os.path.commonpath(roots) if roots else ""
         named = set(map(source_of, arguments))
-        found = [Input(path, source, os.path.relpath(path, base), path) for source, path in files.items()]
+        found = [Input(path, source, os.path.relpath(path, self.base), path) for source, path in files.items()]
         found = self._without_private_keys(found, named)
         self._named_keys += [item.shown for item in others if not item.is_url and is_private_key(item.location)]
         documents = self._without_other_types(found, named)
@@ -221,6 +224,7 @@ class Finder:
         while _WILDCARD.search(root) and not os.path.isdir(root):
             root, parent = os.path.split(root)
             pattern = os.path.join(parent, pattern)
+        self.pattern_roots.add(os.path.abspath(root))
         parts = pattern.split("/")
         found = (match for match in sorted(_glob(root or ".", parts)) if not _is_unwanted_clutter(match, parts))
         matches = [os.path.join(root, match) for match in found]
@@ -283,7 +287,9 @@ class Finder:
                     advice = "" if self._manifest is None else " To read a pipe, pass - and use standard input."
                     self._fail(path, f"Not a regular file.{advice}")
             except OSError as error:
-                self.unreadable.append(path)
+                is_dead_link = os.path.islink(path) and not os.path.exists(path)
+                if not is_dead_link:
+                    self.unreadable.append(path)
                 self._fail(path, f"Cannot read it: {error.strerror}.")
 
     def _children(self, folder: str, start: str, root: str) -> list[str]:

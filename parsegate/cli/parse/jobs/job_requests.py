@@ -244,7 +244,8 @@ class Jobs:
         """What a retry says about local mode, so that the server does what the quote said."""
         run = self._run_for(task)
         if run.origin != Origin.LOCAL_PARSER:
-            is_chosen = self._manifest.local_choices.covers(task.entry.source, task.entry.label, task.entry.content)
+            lists = (self._manifest.local_choices, self._manifest.local_guesses)
+            is_chosen = any(files.has(task.entry.source, task.entry.content) for files in lists)
             flags: dict[str, Any] = {"upload_local": True} if is_chosen and self._server.mode.uploads_local else {}
             if self._server.mode.given in PROVIDER_MODES and job.mode in PROVIDER_MODES:
                 flags["mode"] = job.mode  # The run asks for the provider again, also after a switch to local mode.
@@ -308,7 +309,7 @@ class Jobs:
             entry.origin = Origin.LOCAL_PARSER
         elif entry.origin == Origin.LOCAL_PARSER and job.paid_pages:
             entry.origin = self._server.provider_origin  # A redo or a retry has bought it.
-        if job.is_kept_local:
+        if job.is_kept_local and not self._manifest.local_guesses.has(entry.source):
             self._manifest.local_choices.add(entry.source, entry.label, entry.content)
         self._manifest.save(entry)
         if job.has_ended:
@@ -337,7 +338,8 @@ class Jobs:
 
     def _end_choice(self, written: Entry) -> None:
         if written.is_paid:
-            self._manifest.local_choices.forget(written.source, written.label, written.content)
+            self._manifest.local_choices.forget(written.source, written.content)
+            self._manifest.local_guesses.forget(written.source, written.content)
 
     def _count_ocr_pages(self, job: Job) -> int:
         """Only the pages of PDFs and images are counted exactly, and routing never uses OCR."""
@@ -414,6 +416,8 @@ class Jobs:
         fields = {**self._fields, "correlation_id": task.correlation_id, "idempotency_key": self.key(task)}
         fields["encoding"] = task.encoding
         fields |= self._local_fields(task)
+        if task.is_guessed:
+            fields.pop("mode", None)  # ``--mode real`` does not lift a guess.
         if item.is_url:
             return self._with_details(self._server.client.submit(item.location, **fields))
         try:

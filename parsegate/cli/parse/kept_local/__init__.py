@@ -1,1 +1,1 @@
-"""Finds the inputs that must not be uploaded, because of their tag or an earlier choice of local mode."""
+"""Finds the inputs that must not be uploaded, because of a tag, a choice of local mode, or a file that has gone."""

@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from parsegate.cli.local_mode import record_choices
+from parsegate.cli.parse.drive.comparison import Comparison
 from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.parse.kept_local.local_only import contents_outside_run, file_hashes
 from parsegate.cli.parse.plan.planner import Version
@@ -29,6 +30,7 @@ class LocalChoices:
 
     manifest: Manifest
     server: Server
+    drive: Comparison
     versions: Mapping[Input, Version]
     on_server: Collection[str]
 
@@ -49,15 +51,28 @@ class LocalChoices:
         for item in inputs:
             content = self.versions[item].content
             if self.has_paid_result(item):
-                record.forget(item.source, item.label, content)
+                record.forget(item.source, content)
+                self._forget_earlier_places(item)
             else:
                 record.add(item.source, item.label, content)
                 contents.append(content)
+                if self.server.mode.uploads_local:
+                    self._forget_earlier_places(item)
         if self.server.is_users_installation and not self.server.mode.uploads_local:
             add_local_files(file_hashes(contents))
         if self.server.mode.is_local_by_choice:
             unknown = [content for content in contents if content not in self.on_server]
             record_choices(self.server.client, file_hashes(unknown), user_id)
+
+    def remember_gone_files(self) -> None:
+        """Record the choices that only the server knew for files that have gone, since those may have moved."""
+        record = self.manifest.local_choices
+        for gone in self.drive.gone:
+            if gone.content not in self.on_server or record.has(gone.source, gone.content):
+                continue
+            entry = self.manifest.by_name(gone.name)
+            if entry is not None and not entry.is_paid:
+                record.add(gone.source, gone.label, gone.content)
 
     def has_paid_result(self, item: Input) -> bool:
         """Whether the output folder has a paid result of the input as it is now."""
@@ -66,7 +81,13 @@ class LocalChoices:
 
     def _is_remembered(self, item: Input) -> bool:
         """Whether the record has the input, or the server has the earlier version that this folder has parsed."""
-        if self.manifest.local_choices.covers(item.source, item.label, self.versions[item].content):
+        record = self.manifest.local_choices
+        if record.has(item.source, self.versions[item].content) or self.drive.earlier_places(item, record):
             return True
         entry = self.manifest.by_source(item.source)
         return entry is not None and not entry.is_paid and entry.content in self.on_server
+
+    def _forget_earlier_places(self, item: Input) -> None:
+        """They would keep the next version of a file local, after it is bought."""
+        for source in self.drive.earlier_places(item, self.manifest.local_choices):
+            self.manifest.local_choices.forget_path(source)

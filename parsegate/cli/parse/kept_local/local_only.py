@@ -15,6 +15,7 @@ from domain.job.known_files import KnownFiles
 from domain.job.local_only import has_local_only_tag
 from domain.job.states import WAITING
 from parsegate.cli.local_mode import find_known_files
+from parsegate.cli.parse.drive.comparison import Comparison
 from parsegate.cli.parse.inputs.finder import URL_SOURCE, Input
 from parsegate.cli.parse.plan.planner import Version, read_input
 from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
@@ -42,6 +43,7 @@ class LocalOnly:
         self,
         versions: Mapping[Input, Version],
         manifest: Manifest,
+        drive: Comparison,
         fields: Mapping[str, Any],
         report: Report,
         *,
@@ -53,6 +55,7 @@ class LocalOnly:
         self._left_out: dict[Input, str] = {}
         self._versions = versions
         self._manifest = manifest
+        self._drive = drive
         self._user_id = fields.get("user_id")
         self._report = report
         self._dry_run = dry_run
@@ -60,16 +63,14 @@ class LocalOnly:
     def read_record(self, inputs: Sequence[Input]) -> None:
         """Add the inputs that this run's tag or the output folder's record protects."""
         elsewhere = contents_outside_run(self._manifest.local_only, self._versions)
-        known = [
-            item
-            for item in inputs
-            if self.has_tag
-            or self._content(item) in elsewhere
-            or self._manifest.local_only.covers(item.source, item.label, self._content(item))
-        ]
+        known = [item for item in inputs if self.has_tag or self._content(item) in elsewhere or self._is_recorded(item)]
         self._add(known)
         if self.has_tag and not self._dry_run:
             self._record_earlier_versions(inputs)
+
+    def _is_recorded(self, item: Input) -> bool:
+        files = self._manifest.local_only
+        return files.has(item.source, self._content(item)) or bool(self._drive.earlier_places(item, files))
 
     def add_left_out(self, files: Sequence[Input]) -> None:
         """Extend this run's tag to files that it does not parse, because they may have earlier jobs."""
@@ -84,7 +85,7 @@ class LocalOnly:
             self._manifest.local_only.add(item.source, item.label, entry.content)
 
     def ask_server(self, server: Server) -> set[str]:
-        """Add the inputs whose content, or whose earlier version, has the tag on the server.
+        """Add the inputs whose content, or whose earlier version, has the tag on the server. Record gone files too.
 
         Returns those of these contents for which local mode was chosen, because the same request finds them.
         """
@@ -92,11 +93,14 @@ class LocalOnly:
         others = [item for item in self._contents if item not in self.inputs]
         recorded = self._recorded(others)
         contents = {item: self._content(item) for item in others}
-        earlier = [entry.content for entry in recorded.values()]
+        earlier = [entry.content for entry in (*recorded.values(), *self._drive.gone)]
         found = find_known_inputs(server, contents, earlier, user_id=self._user_id, dry_run=self._dry_run)
         tagged = found.tagged
         known = [item for item in others if self._content(item) in tagged]
         self._add([*known, *(item for item, entry in recorded.items() if entry.content in tagged)])
+        for entry in self._drive.gone:
+            if entry.content in tagged:
+                self._manifest.local_only.add(entry.source, entry.label, entry.content)
         self._protect([entry for entry in self._unprotected_entries() if entry.content not in checked], server)
         if server.is_users_installation and not self._dry_run:
             add_local_files(file_hashes([*map(self._content, self.inputs), *self._left_out.values()]))
@@ -215,7 +219,7 @@ def contents_outside_run(files: RememberedFiles, versions: Mapping[Input, Versio
     """Read the remembered files that are no inputs, since one may have been edited and then copied to an input."""
     sizes = {version.signature[0] for version in versions.values() if version.signature is not None}
     contents = set()
-    for path in set(files.paths()) - {item.source for item in versions}:
+    for path in files.paths() - {item.source for item in versions}:
         with contextlib.suppress(OSError, FileFailed):
             if os.path.getsize(path) in sizes:
                 contents.add(read_input(Input(path, path, path, path)).content)

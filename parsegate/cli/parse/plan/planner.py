@@ -15,6 +15,7 @@ from domain.result.completeness import remaining_pages_warning
 from domain.settings import Mode
 from parsegate.cli.parse.decisions.actions import Decision
 from parsegate.cli.parse.decisions.decision import is_up_to_date
+from parsegate.cli.parse.drive.comparison import Comparison
 from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.parse.plan.fingerprints import Fingerprints
 from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
@@ -44,6 +45,7 @@ class Task:
     Args:
         signature: the file's size and modification time when it was hashed.
         is_local_only, is_kept_local, is_non_document: why the input is not uploaded. See `Run`.
+        is_guessed: it is kept local only because it may be a file that has gone. See `LocalGuesses`.
         has_mode_real: see `Run`.
         encoding: ``--encoding``, if the input may need it.
         correlation_id: tells a job that this run created from one that its idempotency key brought back.
@@ -60,6 +62,7 @@ class Task:
     is_local_only: bool = False
     is_kept_local: bool = False
     is_non_document: bool = False
+    is_guessed: bool = False
     has_mode_real: bool = False
     encoding: str | None = None
     correlation_id: str = field(default_factory=new_command_id)
@@ -101,13 +104,15 @@ class LocalInputs:
 
     Args:
         tagged: they are local-only.
-        kept: the run uses the provider, but local mode was chosen for them earlier.
+        kept: the run uses the provider, but local mode was chosen for them earlier, or they are `guessed`.
         may_be_bought: those of `kept` for which the server no longer knows a choice, perhaps because of a redo.
+        guessed: each may be a file that had to stay local, and has gone.
     """
 
     tagged: Collection[Input] = ()
     kept: Collection[Input] = ()
     may_be_bought: Collection[Input] = ()
+    guessed: Collection[Input] = ()
 
 
 @dataclass(frozen=True)
@@ -149,11 +154,11 @@ class Planner:
         self._report = report
         self._is_routed = is_routed
 
-    def tasks(self, versions: Mapping[Input, Version], local: LocalInputs) -> Iterator[Task]:
-        new = (item.label for item in versions if self._manifest.by_source(item.source) is None)
+    def tasks(self, versions: Mapping[Input, Version], drive: Comparison, local: LocalInputs) -> Iterator[Task]:
+        new = (item.label for item in versions if drive.needs_name(item))
         namer = Namer(self._manifest.folder, self._manifest.names(), new)
         for item, version in versions.items():
-            entry = self._entry(item, version.content, namer)
+            entry = self._entry(item, drive, namer)
             fingerprints = Fingerprints(version.content, item.filename, self._fields, is_routed=self._is_routed)
             task = Task(
                 item,
@@ -162,6 +167,7 @@ class Planner:
                 fingerprints,
                 is_local_only=item in local.tagged,
                 is_kept_local=item in local.kept,
+                is_guessed=item in local.guessed,
                 is_non_document=self._withholds(item),
                 has_mode_real=self._fields.get("mode") == Mode.REAL,
                 encoding=self._encoding_for(item),
@@ -199,21 +205,14 @@ class Planner:
             return False
         return is_up_to_date(entry, origin, self._server.local_version) and self._writer.is_complete(entry)
 
-    def _entry(self, item: Input, content: str, namer: Namer) -> Entry:
-        """Return the input's entry. One that has none takes over the entry from before its tree was moved."""
+    def _entry(self, item: Input, drive: Comparison, namer: Namer) -> Entry:
+        """Return the input's entry. One that has none takes along the entry from before its tree was moved."""
         entry = self._manifest.by_source(item.source)
         if entry is None:
-            namesakes = (other for other in self._manifest.by_label(item.label) if other.content == content)
-            moved = next((other for other in namesakes if self._has_left(other, item)), None)
+            moved = self._manifest.by_name(drive.followed[item]) if item in drive.followed else None
             entry = replace(moved or Entry(namer.name(item.label), "", item.label), source=item.source)
             self._manifest.save(entry)
         return entry
-
-    def _has_left(self, entry: Entry, item: Input) -> bool:
-        """Whether the entry's own input no longer needs it: it is gone, or it was copied along with this folder."""
-        if entry.is_kept:
-            return False
-        return not os.path.lexists(entry.source) or self._manifest.was_copied_with(entry.source, item.source)
 
     def _start_over(self, task: Task, origin: Origin) -> None:
         """Give up the task's job. A renamed or copied file takes the original's instead."""

@@ -151,8 +151,11 @@ def _local_lines(tasks: Sequence[Task]) -> Iterator[str]:
     untagged = [task for task in tasks if not task.is_local_only]
     if tagged := len(tasks) - len(untagged):
         yield f"Quote: {count(tagged, 'local-only document')}, at no cost."
-    if kept := sum(task.is_kept_local and not task.is_non_document for task in untagged):
-        yield f"Quote: {count(kept, 'document')} for which local mode was chosen, at no cost."
+    kept = [task for task in untagged if task.is_kept_local and not task.is_non_document]
+    if chosen := sum(not task.is_guessed for task in kept):
+        yield f"Quote: {count(chosen, 'document')} for which local mode was chosen, at no cost."
+    if guessed := len(kept) - chosen:
+        yield f"Quote: {count(guessed, 'new document')} that may have to stay local, at no cost."
     if others := sum(task.is_non_document for task in untagged):
         yield f"Quote: {count(others, 'non-document file')}, read locally at no cost."
 

@@ -3,8 +3,25 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from typing import Any
+
+
+@dataclass(frozen=True, slots=True)
+class RecordedFolder:
+    """A folder that a run named. Two were in use side by side if their times overlap.
+
+    Args:
+        since_ns: when a run first named it, or found that it had returned.
+        vacated_ns: when a run found it missing or empty, if it still is.
+        moved_to: the folder that has its files since then.
+    """
+
+    path: str
+    since_ns: int
+    vacated_ns: int | None = None
+    moved_to: str | None = None
 
 
 class InputPlaces:
@@ -17,20 +34,17 @@ class InputPlaces:
     def __init__(self, run: Callable[..., list[Any]]) -> None:
         self._run = run
 
-    def folders(self) -> dict[str, set[str]]:
-        """Map each folder that a run named to the known folders of that name which existed then, itself included."""
-        folders: dict[str, set[str]] = {}
-        for path, namesake in self._run("SELECT path, namesake FROM named_folders"):
-            folders.setdefault(os.fsdecode(path), set()).add(os.fsdecode(namesake))
-        return folders
+    def folders(self) -> dict[str, RecordedFolder]:
+        folders = (
+            RecordedFolder(os.fsdecode(path), since_ns, vacated_ns, moved_to and os.fsdecode(moved_to))
+            for path, since_ns, vacated_ns, moved_to in self._run("SELECT * FROM folders")
+        )
+        return {folder.path: folder for folder in folders}
 
-    def add_folders(self, paths: Collection[str]) -> None:
-        existing: dict[str, list[str]] = {}
-        for path in filter(os.path.isdir, {*self.folders(), *paths}):
-            existing.setdefault(os.path.basename(path), []).append(path)
-        for path in paths:
-            for namesake in existing.get(os.path.basename(path), ()):
-                self._run("INSERT OR IGNORE INTO named_folders VALUES (?, ?)", os.fsencode(path), os.fsencode(namesake))
+    def save_folder(self, folder: RecordedFolder) -> None:
+        moved_to = folder.moved_to and os.fsencode(folder.moved_to)
+        row = os.fsencode(folder.path), folder.since_ns, folder.vacated_ns, moved_to
+        self._run("INSERT OR REPLACE INTO folders VALUES (?, ?, ?, ?)", *row)
 
     def linked_paths(self) -> dict[str, str]:
         """Map the source of each input that was last found through a link to a folder to its path through that."""

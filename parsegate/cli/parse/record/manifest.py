@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import asdict, dataclass, field, replace
 from enum import IntEnum
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import uuid4
 
 from domain.errors import StoreUnavailable
@@ -23,7 +23,7 @@ from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.states import FINAL, JobState, Provenance
 from parsegate.cli.parse.record.earlier_entries import with_current_fields
 from parsegate.cli.parse.record.input_places import InputPlaces
-from parsegate.cli.parse.record.remembered_files import RememberedFiles
+from parsegate.cli.parse.record.remembered_files import GoneFiles, RememberedFiles
 from parsegate.cli.parse.record.unreported_changes import UnreportedChanges
 from parsegate.runtime.data_folder import wait_for_lock
 
@@ -39,7 +39,6 @@ _SCHEMA: Final = """
     CREATE TABLE IF NOT EXISTS folder (id TEXT NOT NULL);
     CREATE TABLE IF NOT EXISTS entries (name TEXT PRIMARY KEY, source BLOB, label BLOB, fingerprint TEXT, entry TEXT);
     CREATE INDEX IF NOT EXISTS entries_by_source ON entries (source);
-    CREATE INDEX IF NOT EXISTS entries_by_label ON entries (label);
     CREATE INDEX IF NOT EXISTS entries_by_fingerprint ON entries (fingerprint);
     CREATE TABLE IF NOT EXISTS files (path TEXT, sha256 TEXT, name TEXT, PRIMARY KEY (path, sha256));
     CREATE INDEX IF NOT EXISTS files_by_name ON files (name);
@@ -48,7 +47,10 @@ _SCHEMA: Final = """
     CREATE INDEX IF NOT EXISTS local_only_by_content ON local_only (content);
     CREATE TABLE IF NOT EXISTS local_choices (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
     CREATE INDEX IF NOT EXISTS local_choices_by_content ON local_choices (content);
-    CREATE TABLE IF NOT EXISTS named_folders (path BLOB, namesake BLOB, PRIMARY KEY (path, namesake));
+    CREATE TABLE IF NOT EXISTS local_guesses (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
+    CREATE INDEX IF NOT EXISTS local_guesses_by_content ON local_guesses (content);
+    CREATE TABLE IF NOT EXISTS gone_files (source BLOB PRIMARY KEY, noticed_ns INTEGER);
+    CREATE TABLE IF NOT EXISTS folders (path BLOB PRIMARY KEY, since_ns INTEGER, vacated_ns INTEGER, moved_to BLOB);
     CREATE TABLE IF NOT EXISTS linked_paths (source BLOB PRIMARY KEY, path BLOB);
     CREATE TABLE IF NOT EXISTS features (name TEXT PRIMARY KEY);
     CREATE TABLE IF NOT EXISTS changes (name TEXT, path TEXT, source BLOB, is_new INTEGER, PRIMARY KEY (name, path));
@@ -213,6 +215,16 @@ class Entry:
         )
 
 
+class RecordedInput(NamedTuple):
+    """What identifies an `Entry`. `is_parsed` means that it has a job or a result: a plan alone gives it neither."""
+
+    name: str
+    source: str
+    label: str
+    content: str
+    is_parsed: bool
+
+
 def filename_of(label: str) -> str:
     """Return an input's name as valid Unicode that fits a submission."""
     return os.fsencode(posixpath.basename(label)).decode(errors="replace")[-255:]
@@ -224,6 +236,7 @@ class Manifest:
     Attributes:
         local_only: the files that must never be uploaded.
         local_choices: those for which local mode was chosen, until a paid result is written.
+        local_guesses: those that may be one of either kind after a move and an edit, likewise.
     """
 
     def __init__(self, folder: Path, database: sqlite3.Connection) -> None:
@@ -231,8 +244,10 @@ class Manifest:
         self._database, self._lock = database, threading.Lock()
         self._run("INSERT INTO folder SELECT ? WHERE NOT EXISTS (SELECT 1 FROM folder)", uuid4().hex)
         self.folder_id: str = self._run("SELECT id FROM folder")[0][0]
-        self.local_only = RememberedFiles("local_only", self._run, self.was_copied_with)
-        self.local_choices = RememberedFiles("local_choices", self._run, self.was_copied_with)
+        self.local_only = RememberedFiles("local_only", self._run)
+        self.local_choices = RememberedFiles("local_choices", self._run)
+        self.local_guesses = RememberedFiles("local_guesses", self._run)
+        self.gone_files = GoneFiles(self._run)
         self.places = InputPlaces(self._run)
         self.changes = UnreportedChanges(self._run)
 
@@ -244,9 +259,6 @@ class Manifest:
         self._run("DELETE FROM files WHERE name = ?", entry.name)
         self._run("DELETE FROM entries WHERE name = ?", entry.name)
 
-    def entries(self) -> Iterator[Entry]:
-        return self._entries("TRUE ORDER BY name")
-
     def names(self) -> list[str]:
         return [name for (name,) in self._run("SELECT name FROM entries")]
 
@@ -256,8 +268,16 @@ class Manifest:
     def by_source(self, source: str) -> Entry | None:
         return next(self._entries("source = ?", os.fsencode(source)), None)
 
-    def by_label(self, label: str) -> Iterator[Entry]:
-        return self._entries("label = ?", os.fsencode(label))
+    def inputs(self) -> list[RecordedInput]:
+        """List every entry by name, without the cost of decoding it."""
+        rows = self._run(
+            "SELECT name, source, label, fingerprint, "
+            "name IN (SELECT name FROM files) OR json_extract(entry, '$.job_id') IS NOT NULL FROM entries ORDER BY name"
+        )
+        return [
+            RecordedInput(name, os.fsdecode(source), os.fsdecode(label), fingerprint.partition(" ")[0], bool(is_parsed))
+            for name, source, label, fingerprint, is_parsed in rows
+        ]
 
     def by_content(self, content: str) -> Iterator[Entry]:
         """Find the entries of a file and its copies, whatever their options, from the highest origin down.
@@ -295,12 +315,6 @@ class Manifest:
         """Return the requests whose jobs may be unfinished, each with its input's entry at that time."""
         return {request_id: Entry.from_json(text) for request_id, text in self._run("SELECT * FROM requests")}
 
-    def was_copied_with(self, old_source: str, source: str) -> bool:
-        """Whether an input was copied from `old_source` along with this folder, whose original is still beside that."""
-        to_output = os.path.relpath(self.folder, os.path.dirname(source))
-        old_output = os.path.normpath(os.path.join(os.path.dirname(old_source), to_output))
-        return old_output != str(self.folder) and os.path.isdir(os.path.join(old_output, STATE_FOLDER))
-
     def local_only_entries(self) -> list[Entry]:
         """Find the entries that have a job for content that must not be uploaded."""
         entries = self._entries(
@@ -317,6 +331,10 @@ class Manifest:
 
     def files(self, name: str) -> list[str]:
         return [path for (path,) in self._run("SELECT DISTINCT path FROM files WHERE name = ?", name)]
+
+    def has_files(self, name: str) -> bool:
+        """Whether any file that was written under a name is still there."""
+        return any(os.path.lexists(self.folder / path) for path in self.files(name))
 
     def hashes(self, path: str) -> set[str]:
         """Return the hashes of all contents that were written to a path."""
@@ -361,8 +379,11 @@ class Manifest:
 
 
 @contextlib.contextmanager
-def open_manifest(folder: Path, note: Callable[[str], None]) -> Iterator[Manifest]:
-    """Create and lock an output folder, waiting for any other run that uses it. Raises `StoreUnavailable`."""
+def open_manifest(folder: Path, note: Callable[[str], None], *, dry_run: bool = False) -> Iterator[Manifest]:
+    """Create and lock an output folder, waiting for any other run that uses it. Raises `StoreUnavailable`.
+
+    A dry run sees its own changes to the record, but they are never committed.
+    """
     state = folder / STATE_FOLDER
     with contextlib.ExitStack() as stack:
         with _reporting_errors(folder):
@@ -378,14 +399,24 @@ def open_manifest(folder: Path, note: Callable[[str], None]) -> Iterator[Manifes
                 if version > VERSION:
                     raise StoreUnavailable(f"A newer Parsegate wrote {folder}. Upgrade, or use another output folder.")
                 database.executescript(_SCHEMA)
-                if version < VERSION:
-                    database.execute(f"PRAGMA user_version = {VERSION}")
                 manifest = Manifest(folder.resolve(), database)
+                if dry_run:
+                    database.execute("BEGIN")
+                if version < VERSION:
+                    _upgrade(database)
                 on_error.pop_all()
             stack.callback(manifest.close)
             manifest.scratch.mkdir(exist_ok=True)
         stack.callback(shutil.rmtree, manifest.scratch, ignore_errors=True)
         yield manifest
+
+
+def _upgrade(database: sqlite3.Connection) -> None:
+    """Take over the folders that version 4 recorded. Entries are upgraded as they are read."""
+    database.execute("CREATE TABLE IF NOT EXISTS named_folders (path BLOB)")
+    database.execute("INSERT OR IGNORE INTO folders (path, since_ns) SELECT path, 0 FROM named_folders")
+    database.execute(f"PRAGMA user_version = {VERSION}")
+    database.execute("DROP TABLE named_folders")
 
 
 @contextlib.contextmanager

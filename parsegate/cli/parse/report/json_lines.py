@@ -126,7 +126,7 @@ class JsonLines:
 
     def _stale_lines(self, leftover: Leftover) -> Iterator[Line]:
         entry = leftover.stale.entry
-        source = leftover.stale.shown
+        source = leftover.stale.absence.shown
         if leftover.removed and not self._dry_run:
             removed = _formats_first(entry, self._missing(self._changes.pop(entry.name).paths))
             yield Line(source, "pruned", removed, removed, entry, warnings=leftover.warnings)

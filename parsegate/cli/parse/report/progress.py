@@ -99,6 +99,7 @@ class Report:
         self._wait_causes: set[str | None] = set()
         self._local_only: set[str] = set()
         self._chosen_local: set[str] = set()
+        self._guessed_local: set[str] = set()
         self._bar: Progress | None = None
 
     @property
@@ -193,6 +194,10 @@ class Report:
         """Note an input that is not uploaded because local mode was chosen for it."""
         self._chosen_local.add(name)
 
+    def guessed_local(self, name: str) -> None:
+        """Note an input that stays local by a guess. The summary leaves it to `note_guessed_files`."""
+        self._guessed_local.add(name)
+
     def note_kept_local(self, *, is_local_run: bool, planned: int = 0) -> None:
         """Say how many inputs have stayed local by choice, and how to buy them. A dry run adds those it `planned`."""
         number = self._counts["kept_local"] + planned
@@ -232,7 +237,7 @@ class Report:
         counts = ", ".join(f"{self._counts[name]:,} {name}" for name in order if self._counts[name])
         partial = f", plus {deferred} so far for deferred documents" if cost.deferred else ""
         place = "" if self._folder is None else f" Results are in {self._folder}."
-        self.say(f"{counts}. Cost: {total}{partial}. Saved: {saved}.{place}")
+        self.say(f"{counts or '0 parsed'}. Cost: {total}{partial}. Saved: {saved}.{place}")
         raise_it = "PARSEGATE_DAILY_BUDGET_USD" if is_server_temporary else "'parsegate budget set'"
         if self._counts["warned"]:
             self.note(f"See the warnings above for {count(self._counts['warned'], 'result')}.")
@@ -286,12 +291,15 @@ class Report:
             self._counts[entry.local_kind] += 1
         elif self._is_kept_local(name, entry):
             self._counts["kept_local"] += 1
-        elif name not in self._local_only and not is_routed_locally and (parser := _STAND_INS.get(entry.origin)):
+        elif not self._has_own_note(name) and not is_routed_locally and (parser := _STAND_INS.get(entry.origin)):
             self._stand_ins[parser] += 1
         self._count(outcome)
 
     def _is_kept_local(self, name: str, entry: Entry) -> bool:
-        return name in self._chosen_local and name not in self._local_only and entry.origin == Origin.LOCAL_PARSER
+        return name in self._chosen_local and not self._has_own_note(name) and entry.origin == Origin.LOCAL_PARSER
+
+    def _has_own_note(self, name: str) -> bool:
+        return name in self._local_only or name in self._guessed_local
 
     def _count(self, outcome: str) -> None:
         self._counts[outcome] += 1

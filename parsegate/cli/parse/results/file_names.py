@@ -41,8 +41,8 @@ class Namer:
     """
 
     def __init__(self, folder: Path, taken: Iterable[str], labels: Iterable[str]) -> None:
-        self._folder, self._taken = folder, set(map(_fold, taken))
-        self._wanted = Counter(_fold(next(_candidates(label))) for label in labels)
+        self._folder, self._taken = folder, set(map(fold, taken))
+        self._wanted = Counter(fold(next(_candidates(label))) for label in labels)
         self._folders = {
             str(parent) for name in (*self._taken, *self._wanted) for parent in PurePosixPath(name).parents
         }
@@ -50,14 +50,14 @@ class Namer:
     def name(self, label: str) -> str:
         """Return the first free name of ``report``, ``report.pdf``, ``report.pdf-2`` and so on."""
         candidates = _candidates(label)
-        if self._wanted[_fold(next(_candidates(label)))] > 1:
+        if self._wanted[fold(next(_candidates(label)))] > 1:
             next(candidates)  # none of the rivals gets the short name, so that each shows its extension
         name = next(filter(self._is_free, candidates))
-        self._taken.add(_fold(name))
+        self._taken.add(fold(name))
         return name
 
     def _is_free(self, name: str) -> bool:
-        paths = [_fold(name) + suffix for suffix in _SUFFIXES]
+        paths = [fold(name) + suffix for suffix in _SUFFIXES]
         owners = {path.removesuffix(suffix) for path in paths for suffix in _SUFFIXES if path.endswith(suffix)}
         return (
             self._taken.isdisjoint(owners)
@@ -83,5 +83,6 @@ def _clean(part: str, max_bytes: int) -> str:
     return f"{encoded[: max_bytes - 9].decode(errors='ignore')}-{sha256(encoded).hexdigest()[:8]}"
 
 
-def _fold(name: str) -> str:
+def fold(name: str) -> str:
+    """A name without its case and Unicode form."""
     return unicodedata.normalize("NFC", name.casefold())

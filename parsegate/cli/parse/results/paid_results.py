@@ -67,19 +67,19 @@ def set_aside(manifest: Manifest, entry: Entry) -> None:
     manifest.save(kept)
 
 
-def discard_replaced(manifest: Manifest, unserved: Collection[str], stale_names: Collection[str]) -> None:
+def discard_replaced(manifest: Manifest, unserved: Collection[str], *, prune: bool) -> None:
     """Delete the results that were set aside, once their name has a result again or is pruned, and no input needs them.
 
     Args:
         unserved: the contents of this run's inputs that got no result.
-        stale_names: those of this run's stale results. Any other name without an entry was left by a crash.
+        prune: a name without files counts as pruned, since the run that pruned it may have been killed.
     """
     for kept in manifest.kept():
         name = kept.source.removeprefix(KEPT_SOURCE)
         successor = manifest.by_name(name)
         others = (entry for entry in manifest.by_content(kept.content) if not entry.is_kept)
         is_needed = kept.content in unserved or any(not entry.is_paid or not entry.outputs for entry in others)
-        is_replaced = name in stale_names if successor is None else bool(successor.outputs)
+        is_replaced = bool(successor and successor.outputs) or (prune and not manifest.files(name))
         if is_replaced and not is_needed:
             manifest.remove(kept)
     in_use = {(manifest.folder / kept.name).parent for kept in manifest.kept()}

@@ -5,20 +5,19 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final
 
-from parsegate.cli.parse.inputs.finder import Finder, Input
-from parsegate.cli.parse.plan.planner import Version
+from parsegate.cli.parse.drive.comparison import Comparison, Stale
+from parsegate.cli.parse.drive.named_folders import Cause
+from parsegate.cli.parse.inputs.document_types import is_empty_text
+from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.parse.record.manifest import Entry, Manifest
 from parsegate.cli.parse.report.progress import Report, count
 from parsegate.cli.parse.results.file_names import FILES_SUFFIX, FORMATS
 from parsegate.cli.parse.results.paid_results import would_lose_pages
-from parsegate.cli.parse.results.stale import NamedFolders, Stale
-
-NO_FOLDER: Final = "warning   --prune removes nothing, because it applies only to folders that the command names."
+from parsegate.cli.parse.results.prune_checks import Pruning
 
 
 @dataclass(slots=True)
@@ -28,38 +27,6 @@ class Leftover:
     stale: Stale
     removed: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
-
-
-def check_can_prune(finder: Finder, folders: NamedFolders, report: Report) -> bool:
-    """Return whether the run saw all of its folders, and report it if not."""
-    if finder.unreadable:
-        _refuse(f"{finder.unreadable[0]} is missing or cannot be read", report)
-        return False
-    if folders.empty:
-        _refuse(f"{folders.empty[0]} has no documents", report)
-        return False
-    if not finder.folders:
-        report.note(NO_FOLDER)
-    return True
-
-
-def check_inputs_were_read(without_content: Sequence[Input], report: Report) -> bool:
-    """Return whether these inputs are merely empty, and report it if not. An unreadable one may be a moved file."""
-    unreadable = [item for item in without_content if not _is_empty_file(item.location)]
-    if unreadable:
-        _refuse(f"{unreadable[0].shown} cannot be read", report)
-    return not unreadable
-
-
-def _refuse(problem: str, report: Report) -> None:
-    report.not_pruned(f"--prune removes nothing, because {problem}. Check that the drive is mounted and readable.")
-
-
-def _is_empty_file(path: str) -> bool:
-    try:
-        return os.path.getsize(path) == 0
-    except OSError:
-        return False
 
 
 def _can_replace(new: Entry, old: Entry) -> bool:
@@ -83,7 +50,7 @@ class Pruner:
         self,
         manifest: Manifest,
         report: Report,
-        versions: Mapping[Input, Version],
+        drive: Comparison,
         unserved: Collection[Input],
         running_jobs: Collection[str],
         *,
@@ -93,21 +60,19 @@ class Pruner:
         self._report = report
         self._running_jobs = running_jobs
         self._dry_run = dry_run
-        self._sources = {item.source for item in versions}
-        self._unserved_contents = {versions[item].content: item for item in unserved if item in versions}
-        self._unserved_labels = {item.label: item for item in unserved}
-        self._unread_names = {item.filename: item for item in unserved if item not in versions}
+        self._drive = drive
+        self._unserved = drive.among(item for item in unserved if not is_empty_text(item.location))
         self._successors: dict[tuple[str, bool, str | None], str | None] = {}
 
-    def run(self, results: Sequence[Stale], *, prune: bool) -> list[Leftover]:
-        """Remove the results if `prune`, and say what was found. An entry that never had files is no result."""
+    def run(self, results: Sequence[Stale], pruning: Pruning) -> list[Leftover]:
+        """Remove what `pruning` allows, and say what was found. An entry that never had files is no result."""
         stale_names = {stale.entry.name for stale in results}
         leftovers = []
         for stale in results:
             leftover = Leftover(stale)
             if self._manifest.files(stale.entry.name):
                 leftovers.append(leftover)
-            if not prune:
+            if pruning is Pruning.NONE or (pruning is Pruning.MOVED and not self._has_moved(stale.entry)):
                 continue
             reason = self._why_it_stays(stale, stale_names)
             if reason is None:
@@ -116,23 +81,24 @@ class Pruner:
                 leftover.warnings.append(reason)
         for leftover in leftovers:
             self._describe(leftover)
-        self._summarize(leftovers, prune=prune)
+        self._summarize(leftovers, prune=pruning is not Pruning.NONE)
         return leftovers
 
+    def _has_moved(self, entry: Entry) -> bool:
+        return bool(self._drive.among_inputs.with_content(entry.content))
+
     def _why_it_stays(self, stale: Stale, stale_names: Collection[str]) -> str | None:
-        if stale.empty_folder is not None:
-            return (
-                f"Its result stays, because {stale.empty_folder} is empty, like a drive that is not mounted. "
-                "To prune it, remove that folder."
-            )
         entry = stale.entry
-        moved = (
-            self._unserved_contents.get(entry.content)
-            or self._unserved_labels.get(entry.label)
-            or self._unread_names.get(os.path.basename(entry.label))
-        )
-        if moved is not None:
-            return f"Its result stays until {moved.shown} has its own."
+        waiting = self._unserved.with_content(entry.content)
+        if stale.absence.cause is Cause.GONE and not self._has_moved(entry):
+            if stale.absence.empty_folder is not None:
+                return (
+                    f"Its result stays, because {stale.absence.empty_folder} is empty, like a drive that is not "
+                    "mounted. To prune it, remove that folder."
+                )
+            waiting = self._unserved.with_name(entry.source)
+        if waiting:
+            return f"Its result stays until {waiting[0].shown} has its own."
         key = (entry.content, entry.is_paid, entry.selection)
         if key not in self._successors:
             self._successors[key] = self._find_waiting_copy(entry, stale_names)
@@ -143,7 +109,7 @@ class Pruner:
     def _find_waiting_copy(self, entry: Entry, stale_names: Collection[str]) -> str | None:
         """Return a file with the entry's content that has no result that can replace the entry's."""
         for other in self._manifest.by_content(entry.content):
-            is_planned = self._dry_run and other.source in self._sources
+            is_planned = self._dry_run and other.source in self._drive.named.paths
             if other.is_kept or other.name in stale_names or is_planned:
                 continue
             if not _can_replace(other, entry) and os.path.exists(other.source):
@@ -174,11 +140,15 @@ class Pruner:
             self._remove_empty_folders(path, entry)
             leftover.removed.append(path)
         is_running = (entry.rest_job_id or entry.job_id) in self._running_jobs
-        if len(leftover.removed) == len(paths) and not is_running:
+        is_done = len(leftover.removed) == len(paths) and not is_running
+        if is_done and leftover.stale.absence.cause is not Cause.EMPTIED:
             manifest.remove(entry)
             return
         for path in leftover.removed:
             manifest.remove_file(path)
+        if is_done:
+            # Without an entry, the next run would take the empty file for a new one, and fail.
+            manifest.save(Entry(entry.name, entry.source, entry.label))
 
     def _remove_empty_folders(self, path: str, entry: Entry) -> None:
         """Results may lie beside their files. A folder that the file was in is the user's."""
@@ -190,7 +160,7 @@ class Pruner:
                 folder.rmdir()
 
     def _describe(self, leftover: Leftover) -> None:
-        name = leftover.stale.shown
+        name = leftover.stale.absence.shown
         if leftover.removed:
             verb = "would prune" if self._dry_run else "pruned"
             self._report.say(f"{verb:<9} {name} -> {', '.join(map(self._report.output_path, leftover.removed))}")
@@ -204,4 +174,9 @@ class Pruner:
         if remaining := len(leftovers) - pruned:
             was_asked = prune or self._report.could_not_prune
             advice = "" if was_asked else " --prune removes such results, and --prune --dry-run lists them."
-            self._report.say(f"Kept {count(remaining, 'stale result')}, whose file is gone or excluded.{advice}")
+            self._report.say(f"Kept {count(remaining, 'stale result')}, whose file is gone, empty or excluded.{advice}")
+        for folder, number in self._drive.count_results_of_missing_folders().items():
+            self._report.note(
+                f"Kept {count(number, 'result')} of {folder}, which is missing. "
+                "Nothing shows that it has moved to a folder of this run, so --prune leaves its results alone."
+            )

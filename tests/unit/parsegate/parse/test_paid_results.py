@@ -48,11 +48,12 @@ def manifest(tmp_path):
 def test_a_result_that_was_set_aside_stays_while_it_is_needed(manifest, entries, unserved, is_kept):
     for entry in entries:
         manifest.save(entry)
-    discard_replaced(manifest, unserved, ())
+    discard_replaced(manifest, unserved, prune=False)
     texts = [path.read_text() for path in (manifest.folder / KEPT_FOLDER).rglob("*.md")]
     assert (len(manifest.kept()), texts) == ((1, ["Paid for"]) if is_kept else (0, []))
 
 
 def test_a_result_that_was_set_aside_goes_with_its_pruned_name(manifest):
-    discard_replaced(manifest, (), {PAID.name})
+    manifest.remove(PAID)
+    discard_replaced(manifest, (), prune=True)
     assert (manifest.kept(), list((manifest.folder / KEPT_FOLDER).rglob("*.md"))) == ([], [])

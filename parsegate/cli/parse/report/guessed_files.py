@@ -1,0 +1,57 @@
+"""Names the files that stayed local by a guess, with the command that buys only them."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+import click
+
+from parsegate.cli.parse.inputs.finder import Input
+from parsegate.cli.parse.report.progress import Report, count
+
+_TYPED_OPTIONS: Final = f"{__name__}.typed_options"
+_NOT_REPEATED: Final = frozenset({"exclude", "prune", "force_prune", "as_json", "dry_run", "stdin_name"})
+"""These do not bear on a named file's result. With ``--json``, the index would miss the change."""
+
+
+class RepeatableCommand(click.Command):
+    """Keeps its options as they were typed. A purchase with other options would be paid for again by the next run."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        typed = list(args)
+        rest = super().parse_args(ctx, args)
+        ctx.meta[_TYPED_OPTIONS] = list(self._options(ctx, typed))
+        return rest
+
+    def _options(self, ctx: click.Context, arguments: list[str]) -> Iterator[str]:
+        values, _, given = self.make_parser(ctx).parse_args(arguments)
+        for option in dict.fromkeys(given):
+            if not isinstance(option, click.Option) or option.name in _NOT_REPEATED:
+                continue
+            if option.is_flag:
+                yield option.opts[0]
+                continue
+            for value in values[option.name] if option.multiple else [values[option.name]]:
+                yield from (option.opts[0], value)
+
+
+def note_guessed_files(inputs: Sequence[Input], report: Report, *, dry_run: bool) -> None:
+    """A dry run gives no command: outside their folder, the files would get other names in the output folder."""
+    if not inputs:
+        return
+    for item in inputs:
+        report.note(f"local     {item.shown}")
+    them = "it" if len(inputs) == 1 else "them"
+    reason = (
+        f"{count(len(inputs), 'new file')} local, because a file that had to stay local is gone, "
+        "and may have been moved and edited."
+    )
+    if dry_run:
+        report.note(f"Would keep {reason} A real run gives the command that buys {them}.")
+        return
+    paths = [f"./{item.location}" if item.location.startswith("-") else item.location for item in inputs]
+    options = click.get_current_context().meta[_TYPED_OPTIONS]
+    report.note(f"Kept {reason} To buy {them}, leave out any that must stay local, and run:")
+    report.note(f"  {shlex.join(['parsegate', 'parse', *paths, *options, '--upload-local'])}")
