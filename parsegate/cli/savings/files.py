@@ -29,6 +29,7 @@ from parsegate_local.file_types.size_limit import LARGE_MAILBOX_ADVICE, size_ref
 from parsegate_local.file_types.text_kind import is_mailbox
 from parsegate_local.pool import ParserInternalError, ParserPool
 
+UNREAD_TYPE: Final = "LlamaParse does not read this type of file."
 PROBE_BYTES: Final = 4096
 """Files of one size are first compared by this much of their middle, so that few are read in full."""
 
@@ -235,9 +236,10 @@ def _count(parsers: ParserPool, options: Mapping[str, Any], item: Input, *, docu
                 return _why_unreadable(parsers, content, item.filename)
             if count.kind in LOCAL_KINDS and (refusal := size_refusal(content, item.filename)):
                 return refusal
-            is_read_locally = count.kind in LOCAL_KINDS and not file.has_unknown_type
-            if not is_read_locally and not has_document_extension(name_for_provider(parsers, item)):
-                return "LlamaParse does not read this type of file."
+            if count.kind == NON_DOCUMENT and file.has_unknown_type:
+                return UNREAD_TYPE
+            if count.kind not in LOCAL_KINDS and not has_document_extension(name_for_provider(parsers, item)):
+                return UNREAD_TYPE
     except OSError as error:
         return describe_read_error(error)
     except RequestRejected as error:

@@ -153,6 +153,12 @@ def test_no_other_command_uploads_an_unknown_type(site, among_unknown_types):
     assert "--mode real" not in "".join(outputs)
 
 
+def test_a_quote_without_a_server_does_not_count_on_reading_an_unknown_type(site, among_unknown_types):
+    quote = json.loads(site.command("quote", *every_file(), "--offline", "--json", status=1).stdout)
+    assert (quote["documents"], len(quote["left_out"])) == (1, len(unknown_types()))
+    assert "--mode real" not in str(quote["left_out"])
+
+
 def test_an_unknown_type_is_sent_as_the_only_input_with_mode_real(site, among_unknown_types):
     site.command("parse", "in/app.db", "-o", "out", status=1)
     site.command("parse", "in/app.db", "-o", "out", "--mode", "real", status=1)

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any, Final
 
-from domain.job.documents import ENCODED_TEXT, LONG_SHEET
+from domain.job.documents import ENCODED_TEXT, LONG_SHEET, NON_DOCUMENT
 from domain.job.encoded_text import WHY_NOT_UPLOADED
 from domain.job.long_sheets import WHY_NOT_BOUGHT
 from domain.job.page_sets import PageSet
@@ -104,8 +104,7 @@ def quote_lines(
         yield _describe_price(price, list(files.values()), earlier, sample) + not_counted
         if readable := len(encoded.difference(refusals)):
             yield f"The local parser reads {readable:,} of them for free, because {WHY_NOT_UPLOADED}."
-        if long_sheets := sum(file["kind"] == LONG_SHEET for file in files.values()):
-            yield f"The local parser reads {long_sheets:,} of them for free, because {WHY_NOT_BOUGHT}."
+        yield from _kind_lines(files)
         yield from _saving_lines(price, files, fields, sample)
         yield from _budget_forecast(server.client, price, files, fields, sample)
     elif earlier:
@@ -194,6 +193,14 @@ def _is_free_renewal(task: Task, decision: Decision, server: Server) -> bool:
         return False
     is_newer_result = job.is_completed and job.job_id != task.entry.job_id
     return is_newer_result and not job.is_outdated and task.entry.may_be_outdated(server.local_version)
+
+
+def _kind_lines(files: Quotes) -> Iterator[str]:
+    """Say which of the quoted files the server found that it does not upload."""
+    if long_sheets := sum(file["kind"] == LONG_SHEET for file in files.values()):
+        yield f"The local parser reads {long_sheets:,} of them for free, because {WHY_NOT_BOUGHT}."
+    if unknown := sum(file["kind"] == NON_DOCUMENT for file in files.values()):
+        yield f"That includes {count(unknown, 'file')} of an unknown type. Such a file is not uploaded."
 
 
 def _reason_lines(decisions: Mapping[Task, Decision]) -> Iterator[str]:
