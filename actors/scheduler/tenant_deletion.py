@@ -131,7 +131,7 @@ def _tenant_of(letter: DeadLetter) -> str | None:
 def _has_left_provider(context: Context, deletion: TenantDeletion) -> bool:
     """Release more erasures, and return whether all are done with the provider. Otherwise record what they wait for."""
     now = context.clock()
-    documents.release_erasures(deletion.tenant, now)
+    documents.release_erasures(deletion.tenant, now, context.limiter.erasure_calls_per_s())
     running = documents.find_running(deletion.tenant)
     if not running:
         return True

@@ -18,6 +18,8 @@ POLL_SHARE_OF_READS: Final = 2 / 3
 """The rest of the read limit is left for results, bills and searches."""
 POLL_SHARE_OF_ALL_CALLS: Final = 1 / 5
 """Under a limit over all groups, every poll uses a permit that an upload or a create call could have had."""
+ERASURE_SHARE: Final = 1 / 2
+"""A tenant's deletion leaves the rest of each limit to the other tenants' jobs."""
 
 
 @dataclass(frozen=True)
@@ -72,10 +74,18 @@ class Account:
         return learned.safe_rate(now, trusted=trusted)
 
     def polls_per_s(self) -> float:
-        """The rate that frequent polls may use. A learned limit counts also while it is lifted as a test."""
+        """The rate that frequent polls may use."""
+        return self._share_per_s(POLL_SHARE_OF_READS, POLL_SHARE_OF_ALL_CALLS)
+
+    def erasure_calls_per_s(self) -> float:
+        """The rate that the deletion of tenants may use."""
+        return self._share_per_s(ERASURE_SHARE, ERASURE_SHARE)
+
+    def _share_per_s(self, of_reads: float, of_all_calls: float) -> float:
+        """The rate of reads that stays within both shares. A learned limit counts also while it is lifted as a test."""
         reads = [*self.limits.groups[EndpointGroup.READ], *self.learned[EndpointGroup.READ].limits]
         all_calls = [*self.limits.hourly, *self.learned[SHARED].limits]
-        shares = ((POLL_SHARE_OF_READS, reads), (POLL_SHARE_OF_ALL_CALLS, all_calls))
+        shares = ((of_reads, reads), (of_all_calls, all_calls))
         return min(share * rate.count / rate.seconds for share, rates in shares for rate in rates)
 
     def expects_429(self, group: EndpointGroup, now: datetime) -> bool:

@@ -17,6 +17,11 @@ from models.db.database import database, is_postgres, reading, transaction, writ
 from models.db.rows import primary_key_of
 from models.tables import Attempt, Delivery, Document, Drift, Erasure, FollowUp, Job
 
+TENANT_DELETED: Final = "its tenant was deleted"
+"""The `why` of the erasures that a tenant's deletion holds back, and releases a few at a time."""
+LONGEST_WAIT: Final = timedelta(days=1)
+"""No other erasure is due later than this, so one that is has been held back."""
+
 _TABLES: Final = (Job, Attempt, Delivery, Drift, Erasure, FollowUp)
 _IS_WAITING: Final[Any] = Job.queue_rank.is_null(False)
 """The job waits for admission."""
@@ -228,9 +233,13 @@ def wake(job_id: UUID, by: datetime) -> bool:
 
 
 def wake_all(now: datetime) -> int:
-    """Make all unfinished work due now: at embedded start-up, and after the clock was set back."""
+    """Make unfinished work due now, except held erasures: at embedded start-up, and after the clock was set back."""
+    is_held = (Erasure.why == TENANT_DELETED) & (Erasure.due_at > now + LONGEST_WAIT)
     woken = 0
     for table in _TABLES:
+        update = table.update(due_at=now).where(table.due_at > now)
+        if table is Erasure:
+            update = update.where(~is_held)
         with writing():
-            woken += table.update(due_at=now).where(table.due_at > now).execute()
+            woken += update.execute()
     return woken

@@ -232,6 +232,11 @@ class RateLimiter:
         with reading():
             return self._account(read_rows()).polls_per_s()
 
+    def erasure_calls_per_s(self) -> float:
+        """The rate that the deletion of tenants may use."""
+        with reading():
+            return self._account(read_rows()).erasure_calls_per_s()
+
     def seconds_until(self, at: datetime) -> float:
         """The time left until a scheduled permit, by the limiter's clock. Negative once it has passed."""
         return (at - self._clock()).total_seconds()

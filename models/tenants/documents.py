@@ -1,7 +1,7 @@
 """Stops a tenant's work and deletes its files and documents. The generators yield after each batch.
 
 Every document is hidden and removed from the store at once. Its erasure is then held back, and released a few at a
-time, because it calls the provider and competes with other tenants' downloads.
+time, because it shares a queue and the provider's rate limit with other tenants' results.
 """
 
 from __future__ import annotations
@@ -16,18 +16,18 @@ from domain.errors import RequestConflict
 from domain.job.states import FINAL, WAITING
 from models.db.database import reading, transaction
 from models.jobs.cancel import cancel_job
+from models.jobs.schedule import LONGEST_WAIT, TENANT_DELETED
 from models.storage import erasures
 from models.storage.files import delete_file
 from models.storage.store import Store
 from models.tables import Delivery, Erasure, Job, UploadFile
 from models.tenants.contents import in_batches, job_batches, pending_erasures, running_erasures
 
-WHY: Final = "its tenant was deleted"
 HELD_FOR: Final = timedelta(days=7)
-LONGEST_WAIT: Final = timedelta(days=1)
-"""No other erasure is due later than this, so one that is has been held back."""
+RELEASE_BATCH: Final = 10
+"""How many erasures are released together, and so the most that a result finds ahead of it in the queue."""
 MAX_RUNNING: Final = 200
-"""The most erasures that are due soon, in the whole installation."""
+"""No erasure is released while this many are due soon in the whole installation, such as retries in an outage."""
 SOON: Final = timedelta(seconds=60)
 
 
@@ -58,7 +58,7 @@ def delete_documents(tenant: str, store: Store, *, initiator: str, clock: Clock,
         for document_id in dict.fromkeys(job.document_id for job in jobs):
             now = clock()
             erasures.open_held_erasure(
-                document_id, initiator=initiator, why=WHY, now=now, due_at=now + HELD_FOR, instance=instance
+                document_id, initiator=initiator, why=TENANT_DELETED, now=now, due_at=now + HELD_FOR, instance=instance
             )
             erasure = erasures.get_erasure(document_id)
             assert erasure is not None
@@ -66,17 +66,34 @@ def delete_documents(tenant: str, store: Store, *, initiator: str, clock: Clock,
         yield
 
 
-def release_erasures(tenant: str, now: datetime) -> None:
-    """Make as many held erasures due as there is room for."""
+def release_erasures(tenant: str, now: datetime, calls_per_s: float) -> None:
+    """Release the next batch of held erasures, unless the last batch of any tenant is still under way.
+
+    Their times are spread out, so that they call the provider no faster than `calls_per_s`.
+    """
+    if _has_untried_erasures(now):
+        return
     room = MAX_RUNNING - erasures.count_due(now + SOON, MAX_RUNNING)
-    held = pending_erasures(tenant).select(Erasure.document).where(Erasure.due_at > now + LONGEST_WAIT)
+    is_still_held = Erasure.due_at > now + LONGEST_WAIT
+    held = pending_erasures(tenant).select(Erasure.document).where(is_still_held).order_by(Erasure.due_at.desc())
     with reading():
-        document_ids = list(held.order_by(Erasure.due_at.desc()).limit(room).scalars())
-    if document_ids:
-        with transaction():
-            Erasure.update(due_at=now).where(
-                Erasure.document.in_(document_ids), Erasure.due_at > now + LONGEST_WAIT
-            ).execute()
+        document_ids = list(held.limit(min(room, RELEASE_BATCH)).scalars())
+    if not document_ids:
+        return
+    with transaction():
+        due_at = now
+        for document_id in document_ids:
+            Erasure.update(due_at=due_at).where(Erasure.document == document_id, is_still_held).execute()
+            calls = len(erasures.remaining_at_provider(document_id))
+            due_at += timedelta(seconds=calls / calls_per_s)
+
+
+def _has_untried_erasures(now: datetime) -> bool:
+    """True if a released erasure has not run yet. One that ran and must wait does not hold up the others."""
+    is_released = Erasure.due_at <= now + LONGEST_WAIT
+    query = Erasure.select().where(is_released, Erasure.why == TENANT_DELETED, Erasure.last_error.is_null())
+    with reading():
+        return bool(query.exists())
 
 
 def retry_erasures(tenant: str, now: datetime) -> None:

@@ -4,7 +4,7 @@ Everything that the tenant `acme` says has the word `SECRET` in it.
 """
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from itertools import islice
 from threading import Event
@@ -20,14 +20,16 @@ from actors.steps.erase import GIVE_UP_AFTER
 from domain.errors import RequestConflict
 from domain.ids import NO_USER
 from domain.job.states import JobState
+from domain.settings import Rate
 from models.admin.audit_log import ChangeKind, list_changes
 from models.admin.tokens import TokenScope, create_token
 from models.db.database import database, transaction
 from models.jobs.records import get_job
+from models.jobs.schedule import wake_all
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.money.stored_entries import store_changed_entries
 from models.tables import Budget, Delivery, Erasure, Job, LedgerEntry
-from models.tenants import deletions
+from models.tenants import deletions, documents
 from tests.support.database import KINDS
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.serving_site import Site, site_of
@@ -279,6 +281,57 @@ def test_a_deletion_goes_on_after_a_crash(customers, monkeypatch, batches):
 
     assert customers.run(rounds=16)["deletion"]["step"] == "finished"
     assert customers.traces() == []
+
+
+def begin_deletion(customers, count):
+    """Delete a tenant with this many parsed documents, up to the first release of erasures."""
+    for number in range(count):
+        customers.world.run_until(customers.submit_secret(number))
+    customers.ask_to_delete()
+    tenant_deletion.continue_deletions(customers.world.services, Event())
+
+
+def released_times(world):
+    return sorted(erasure.due_at for erasure in Erasure.select() if not documents.is_held(erasure, world.now()))
+
+
+def test_only_one_batch_of_erasures_is_ahead_of_a_result_even_after_a_restart(customers, monkeypatch):
+    monkeypatch.setattr(documents, "RELEASE_BATCH", 2)
+    world = customers.world
+    begin_deletion(customers, 5)
+
+    wake_all(world.now())
+    tenant_deletion.continue_deletions(world.services, Event())
+    sweep(world.services)
+
+    assert [message.actor_name for message in world.queue].count("erase_document") == 2
+    assert customers.run()["deletion"]["step"] == "finished"
+    assert customers.traces() == []
+
+
+def test_erasures_leave_half_of_the_free_plans_limit_to_other_tenants(customers):
+    world = customers.world
+    for number in range(3):
+        world.run_until(customers.submit_secret(number))
+    limiter = world.services.limiter
+    limiter.limits = replace(limiter.limits, hourly=(Rate(20, 60),))
+    begin_deletion(customers, 0)
+
+    first, *later = released_times(world)
+
+    assert first <= world.now()
+    # Each takes three calls, of ten a minute.
+    assert [round((due_at - first).total_seconds()) for due_at in later] == [18, 36]
+
+
+def test_an_erasure_that_must_wait_does_not_hold_up_the_others(customers, monkeypatch):
+    monkeypatch.setattr(documents, "RELEASE_BATCH", 1)
+    begin_deletion(customers, 2)
+    monkeypatch.setattr(customers.world.services.provider, "base_url", "http://127.0.0.1:9")
+
+    customers.run(rounds=2, seconds=0)
+
+    assert len(released_times(customers.world)) == 2
 
 
 def test_the_name_is_closed_until_the_deletion_has_finished_and_then_starts_from_zero(customers):
