@@ -1,6 +1,9 @@
 """What the migration `old_rows` makes of the rows of releases up to 0.2.0."""
 
+import ast
+import sys
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from uuid import uuid4
 
 import pytest
@@ -8,6 +11,7 @@ import pytest
 from domain.job.offers import decode_offer
 from domain.job.page_sets import PageSet
 from domain.job.states import AttemptState, JobState, Provenance
+from models import migrations
 from models.migrations.old_rows import OldAttempt, convert_attempt, convert_job
 from tests.support.job_rows import as_old_job, job_row
 
@@ -78,3 +82,35 @@ def test_an_attempt_asked_for_the_selection_up_to_its_limit():
 def test_only_an_unsettled_attempt_gets_its_jobs_page_count(settled_at, parsed_pages):
     attempt = OldAttempt(job=released_job(), state=AttemptState.COMPLETED, settled_at=settled_at)
     assert convert_attempt(attempt).get("parsed_pages") == parsed_pages
+
+
+def test_a_converted_job_has_exactly_the_columns_that_the_next_migrations_expect():
+    job = released_job(remaining_pages="", own_pages="3-4", copied_pages=2, failed_pages=[4])
+    assert convert_job(job) == {
+        "done_pages": "1-9999999",
+        "inherited_pages": None,
+        "parsed_at": NOW - SECOND - TWO_DAYS,
+        "offer": {
+            "failed": "4",
+            "absent_from": None,
+            "sharing": "any_selection",
+            "lacks_files": False,
+            "parses": [["1-2", "2025-12-29T23:59:59.000000Z"], ["3-4", "2026-01-01T00:00:00.000000Z"]],
+            "is_lost": False,
+        },
+        "offer_key": "ce37192db1134bb08573c27a7fa05242",
+        "newest_parse_at": NOW,
+    }
+
+
+@pytest.mark.parametrize("module", ["old_rows", "old_pages"])
+def test_the_migration_imports_no_live_rules(module):
+    plumbing = {"peewee", "models.db.compiled_queries", "models.db.database", "models.migrations.old_pages"}
+    imported = set()
+    for node in ast.walk(ast.parse(Path(migrations.__file__).with_name(f"{module}.py").read_text())):
+        if isinstance(node, ast.Import):
+            imported.update(alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            imported.add("." * node.level + (node.module or ""))
+
+    assert {name for name in imported if name.partition(".")[0] not in sys.stdlib_module_names} <= plumbing
