@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
 
@@ -43,10 +43,9 @@ class Paging:
         self._query = text_params(req, [parameter for parameter in req.params if parameter != "done"])
         self._number = IntParameter(f"{name}_page", "The page's number.", default=1, maximum=MAX_PAGES).parse(req)
 
-    @property
-    def limit(self) -> int:
-        """How many rows `cut` needs, from the start of the list."""
-        return self._number * self._size + 1
+    def read(self, first_rows: Callable[[int], Sequence[Row]]) -> Listed[Row]:
+        """Return the page of a stored list. `first_rows` reads up to a given number of rows from its start."""
+        return self.cut(first_rows(self._number * self._size + 1))
 
     def cut(self, rows: Sequence[Row]) -> Listed[Row]:
         """Return the page, or the last one if the list has become shorter."""

@@ -21,6 +21,7 @@ from gateway.dashboard.frame import Page, redirect
 from gateway.dashboard.home.dead_letter_count import DeadLetterCount
 from gateway.dashboard.joblist.bulk import MAX_JOBS
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.paging import Paging
 from gateway.dashboard.service_limits import LimitView
 from gateway.dashboard.session import current_session, read_form
 from gateway.dashboard.words.reasons import REASONS
@@ -67,7 +68,7 @@ class ServicePage(Page):
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Show the mode, provider status, rate limits and waiting jobs."""
-        await self._render_page(req, resp, "service.html", partial(self._load, {}))
+        await self._render_page(req, resp, "service.html", partial(self._load, req, {}))
 
     @requires(TokenScope.ADMIN)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -87,7 +88,7 @@ class ServicePage(Page):
                 with only_field("value"):
                     await run_in(pool, self._limits.apply, body, bearer_of(req))
         except RequestRejected as error:
-            await self._render_page(req, resp, "service.html", partial(self._load, fields), form_error=error)
+            await self._render_page(req, resp, "service.html", partial(self._load, req, fields), form_error=error)
             return
         redirect(resp, f"/dashboard/service?done={done}")
 
@@ -99,20 +100,29 @@ class ServicePage(Page):
         await self._render_page(req, resp, "mode_review.html", lambda *_: {"waiting": waiting, "mode": Mode.LOCAL})
         return True
 
-    def _load(self, fields: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+    def _load(
+        self, req: falcon.asgi.Request, fields: Mapping[str, str], viewer: Viewer, formatter: Formatter
+    ) -> dict[str, Any]:
         now = server_now()
         limits = list_limits(configured_limits(self._settings), now)
-        waiting = list_waiting_jobs(MAX_WAITING, viewer.reach, limits)
+        waiting_page = Paging(req, "waiting", MAX_WAITING).read(
+            lambda limit: list_waiting_jobs(limit, viewer.reach, limits)
+        )
+        waiting = waiting_page.rows
         visible = list_jobs(JobFilter(job_ids=[each.job_id for each in waiting]), MAX_WAITING)
         jobs = {job.job_id: job for job in visible}
         mode = self._mode.show()
+        taken = [] if mode.mode is Mode.LOCAL else list_taken(viewer.reach, formatter.now, MAX_JOBS)
         return {
             "mode": mode,
             "is_out_of_credits": is_out_of_credits(mode.mode, formatter.now),
             "fallback_count": count_fallbacks(viewer.reach, formatter.now),
-            "fallbacks": list_fallbacks(viewer.reach, formatter.now, MAX_FALLBACKS),
-            "taken": [] if mode.mode is Mode.LOCAL else list_taken(viewer.reach, formatter.now, MAX_JOBS),
-            "listed": MAX_FALLBACKS,
+            "fallbacks": Paging(req, "fallbacks", MAX_FALLBACKS).read(
+                partial(list_fallbacks, viewer.reach, formatter.now)
+            ),
+            "taken": taken,
+            "taken_page": Paging(req, "taken", MAX_FALLBACKS).cut(taken),
+            "waiting_page": waiting_page,
             "fallback_days": RECENT_DAYS,
             "redo_command": REDO_COMMAND,
             "modes": MODES,
@@ -194,9 +204,11 @@ class WebhooksPage(Page):
         await self._rejections.flush()
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+            listed = Paging(req, "rejected", MAX_REJECTED).read(latest_rejections)
             return {
                 "totals": count_rejections(),
-                "rejected": [(formatter.time(row.at), row) for row in latest_rejections(MAX_REJECTED)],
+                "rejected_page": listed,
+                "rejected": [(formatter.time(row.at), row) for row in listed.rows],
             }
 
         await self._render_page(req, resp, "webhooks.html", load)

@@ -32,7 +32,7 @@ def count_fallbacks(reach: Reach, now: datetime, limit: int | None = None) -> in
 def list_fallbacks(reach: Reach, now: datetime, limit: int) -> list[Job]:
     """List the jobs that `count_fallbacks` counts, newest first."""
     with reading():
-        return list(_fallbacks(reach, now).order_by(Job.created_at.desc()).limit(limit))
+        return list(_fallbacks(reach, now).order_by(Job.created_at.desc(), Job.job_id).limit(limit))
 
 
 def _fallbacks(reach: Reach, now: datetime) -> Any:
@@ -49,7 +49,7 @@ def count_taken(reach: Reach, now: datetime, limit: int | None = None) -> int:
 def list_taken(reach: Reach, now: datetime, limit: int) -> list[Job]:
     """List the jobs that `count_taken` counts, newest first."""
     with reading():
-        return list(_taken(reach, now).order_by(Job.created_at.desc()).limit(limit))
+        return list(_taken(reach, now).order_by(Job.created_at.desc(), Job.job_id).limit(limit))
 
 
 def _taken(reach: Reach, now: datetime) -> Any:

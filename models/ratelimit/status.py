@@ -106,7 +106,7 @@ def list_waiting_jobs(limit: int, reach: Reach = EVERYTHING, statuses: Sequence[
     jobs = waiting_jobs()
     has_reason = Job.message.is_null(False) & Job.queue_rank.is_null() & Job.state.in_(_BEFORE_SENT)
     with_permit = Permit.select(Permit.job_id).where(IS_WAITING, Permit.job_id.is_null(False))
-    others = Job.select().where(has_reason, Job.job_id.not_in(with_permit)).order_by(Job.due_at)
+    others = Job.select().where(has_reason, Job.job_id.not_in(with_permit)).order_by(Job.due_at, Job.job_id)
     permits, jobs, others = (within(query, reach) for query in (permits, jobs, others))
     with reading():
         found = []

@@ -5,11 +5,14 @@ from datetime import timedelta
 import pytest
 from playwright.sync_api import expect
 
+from models.admin.rejected_webhooks import Rejection, record_rejections
 from models.db.database import transaction
+from models.jobs.records import postpone
 from models.outbox import endpoints
 from models.tables import Job
-from tests.browser.day import NOON, budgets, failed_job, spend
+from tests.browser.day import NOON, budgets, complete_job, failed_job, spend
 from tests.support.browser_cases import BOTH_WAYS
+from tests.support.money import create_job
 
 pytestmark = pytest.mark.usefixtures("empty")
 
@@ -58,6 +61,28 @@ def test_every_failing_receiver_can_be_reached(visit):
     first, second = read_both_pages(page, "#receivers", "code")
     assert (len(first), len(second)) == (50, 2)
     assert "state=failed" in page.url
+
+
+@BOTH_WAYS
+def test_status_leads_to_every_waiting_job_and_fallback_result(visit, capture):
+    for number in range(22):
+        complete_job(create_job(NOON, filename=f"fallback-{number}.pdf"), NOON, local=1)
+    Job.update(provenance="mock", in_local_mode=False).execute()
+    for number in range(53):
+        postpone(create_job(NOON, filename=f"waiting-{number}.pdf"), NOON, message="The provider returned HTTP 503.")
+    page = open_page(visit, "service")
+    assert [len(names) for names in read_both_pages(page, "#fallbacks", ".file")] == [20, 2]
+    assert [len(names) for names in read_both_pages(page, "#waiting", ".file")] == [50, 3]
+    page.get_by_role("link", name="Next waiting jobs").click()
+    expect(page.locator("#waiting .file")).to_have_count(3)
+    capture(page, "status-pages")
+
+
+def test_every_rejected_webhook_can_be_reached(visit):
+    route = "/webhooks/llamaparse/{job_id}"
+    record_rejections([Rejection(NOON, route, "signature_wrong", f"job-{number}", []) for number in range(101)])
+    page = open_page(visit, "webhooks")
+    assert [len(jobs) for jobs in read_both_pages(page, "#rejected", "[data-label=Job]")] == [100, 1]
 
 
 def test_a_page_beyond_the_end_shows_the_last_one(visit):

@@ -143,7 +143,7 @@ class DeliveriesPage(Page):
             rows = list_deliveries(DeliveryFilter(viewer.reach, state, job_id), PAGE_SIZE + 1, last)
             urls = urls_of([row.target for row in rows])
             filenames = filenames_of(rows)
-            endpoints = paging.cut(list_endpoints(viewer.reach, paging.limit))
+            endpoints = paging.read(lambda limit: list_endpoints(viewer.reach, limit))
             return {
                 "deliveries": [
                     DeliveryView.from_delivery(row, urls[row.target], filenames.get(row.job_id), formatter)
