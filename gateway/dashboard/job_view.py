@@ -44,6 +44,7 @@ class JobView:
 
     job_id: UUID
     filename: str
+    is_deleted: bool
     tenant: str
     state: JobState
     waits_for: WaitCause | None
@@ -71,6 +72,7 @@ class JobView:
         return cls(
             job_id=job.job_id,
             filename=job.replaced_filename or job.document.filename,
+            is_deleted=job.document.deleted_at is not None,
             tenant=job.tenant,
             state=job.state,
             waits_for=wait_cause_of(job),

@@ -20,8 +20,9 @@ from models.db.database import is_postgres, reading, without_plan_cache
 from models.db.rows import fields_of
 from models.jobs.budget_waits import is_waiting_for
 from models.jobs.local_only import is_local_only
+from models.jobs.sent_content import has_own_upload, is_content_sent
 from models.jobs.visibility import within
-from models.tables import Document, Job, SentFile
+from models.tables import Document, Job
 
 NEWEST_JOBS: Final = 5_000
 """How many jobs a search by name on SQLite checks one by one."""
@@ -41,7 +42,8 @@ class JobFilter:
         latest: whether to leave out jobs that a retry or re-parse has replaced.
         may_be_local: keep only the untagged jobs that were parsed locally, were meant to be, or may retry such a job.
         waits_for: the budget that the jobs wait for.
-        is_sent: whether any job of the document has begun an upload. A retry may use an earlier job's.
+        is_sent: whether any job in `senders` has begun an upload of the job's file.
+        with_deleted_uploads: whether to list the jobs of deleted documents too, if they began an upload.
     """
 
     reach: Reach = EVERYTHING
@@ -58,6 +60,8 @@ class JobFilter:
     may_be_local: bool = False
     waits_for: BudgetKey | None = None
     is_sent: bool | None = None
+    senders: Reach = EVERYTHING
+    with_deleted_uploads: bool = False
 
 
 @dataclass(frozen=True)
@@ -121,13 +125,6 @@ def find_by_id_prefix(prefix: str, reach: Reach) -> Sequence[Job]:
         return [job for job in matches if reach.covers(job.tenant, job.document.user_id)]
 
 
-def uploads_of(document_id: Any) -> Any:
-    """Select the uploads of a document's jobs, except those of a trial that an earlier release left in live data."""
-    sender: Any = Job.alias()
-    query = sender.select(sender.job_id).join(SentFile, on=(SentFile.job == sender.job_id))
-    return query.where(sender.document == document_id, ~sender.simulated)
-
-
 def _is_latest() -> Any:
     later: Any = Job.alias()
     return ~fn.EXISTS(
@@ -136,7 +133,8 @@ def _is_latest() -> Any:
 
 
 def _conditions(filters: JobFilter) -> list[Any]:
-    conditions: list[Any] = [Document.deleted_at.is_null()]
+    exists = Document.deleted_at.is_null()
+    conditions: list[Any] = [exists | has_own_upload() if filters.with_deleted_uploads else exists]
     if filters.states is not None:
         conditions.append(Job.state.in_(list(filters.states)))
     if filters.document_id is not None:
@@ -152,7 +150,7 @@ def _conditions(filters: JobFilter) -> list[Any]:
     if filters.waits_for is not None:
         conditions.append(is_waiting_for(filters.waits_for))
     if filters.is_sent is not None:
-        is_sent = fn.EXISTS(uploads_of(Job.document))
+        is_sent = is_content_sent(filters.senders)
         conditions.append(is_sent if filters.is_sent else ~is_sent)
     if filters.may_be_local:
         has_mock_pages = (Job.provenance == Provenance.STAND_IN) | Job.fallback_pages.is_null(False)

@@ -13,12 +13,13 @@ from enum import StrEnum
 from typing import Any
 from uuid import UUID
 
-from peewee import JOIN, fn
+from peewee import JOIN, Case, fn
 
 from domain.ids import CallerId
 from domain.reach import EVERYTHING, Reach
 from models.db.database import reading, without_plan_cache
-from models.jobs.listing import JobCursor, uploads_of
+from models.jobs.listing import JobCursor
+from models.jobs.sent_content import has_own_upload, uploads_of_content
 from models.jobs.visibility import within
 from models.storage.erasures import Removal, remaining_at_provider
 from models.tables import Attempt, Document, ErasedItem, Erasure, Job, SentFile
@@ -75,9 +76,25 @@ def list_sent(filters: SentFilter, limit: int, after: JobCursor | None = None) -
     return [_to_row(row) for row in found]
 
 
-def _all_uploads() -> Any:
+def find_uploads(job_ids: Sequence[UUID], reach: Reach) -> dict[UUID, SentRow]:
+    """Return an upload of each job's file, if it has one: its own, or else one in reach, preferably confirmed."""
+    best_first = (_is_answered().desc(), SentFile.sent_at.desc())
+    others = [uploads.order_by(*best_first).limit(1) for uploads in uploads_of_content(reach)]
+    sender = Case(None, [(has_own_upload(), Job.job_id)], fn.coalesce(*others))
+    query: Any = Job.select(Job.job_id, sender.alias("sender")).join(Document).where(Job.job_id.in_(job_ids))
+    with reading():
+        senders = {job_id: UUID(str(sender_id)) for job_id, sender_id in query.tuples() if sender_id is not None}
+        found = _all_uploads().where(SentFile.job.in_(list(senders.values()))).namedtuples()
+        uploads = {row.job_id: _to_row(row) for row in list(found)}
+    return {job_id: uploads[sender_id] for job_id, sender_id in senders.items()}
+
+
+def _is_answered() -> Any:
     has_answer = Attempt.provider_date.is_null(False) | Attempt.provider_job_id.is_null(False)
-    answered = Attempt.select(Attempt.job).where(Attempt.job == SentFile.job, has_answer)
+    return fn.EXISTS(Attempt.select(Attempt.job).where(Attempt.job == SentFile.job, has_answer))
+
+
+def _all_uploads() -> Any:
     given_up = ErasedItem.select(ErasedItem.document).where(
         ErasedItem.document == Job.document, ErasedItem.outcome == Removal.GIVEN_UP
     )
@@ -87,7 +104,7 @@ def _all_uploads() -> Any:
         *(Document.document_id, Document.filename, Document.deleted_at),
         *(Document.user_id, Document.external_user_id, Document.user_name),
         Erasure.finished_at.alias("erased_at"),
-        fn.EXISTS(answered).alias("is_answered"),
+        _is_answered().alias("is_answered"),
         fn.EXISTS(given_up).alias("is_given_up"),
     )
     return (
@@ -127,7 +144,7 @@ def _copy_of_deleted(row: Any) -> ProviderCopy:
 def was_document_sent(document_id: UUID) -> bool:
     """True if any job of a document has begun an upload."""
     with reading():
-        return bool(uploads_of(document_id).exists())
+        return bool(Job.select().where(Job.document == document_id, has_own_upload()).exists())
 
 
 def record_orphan_upload(job_id: UUID, sha256: str | None, at: datetime) -> None:

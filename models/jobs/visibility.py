@@ -7,6 +7,8 @@ from collections.abc import Collection
 from typing import Any, Final
 from uuid import UUID
 
+from peewee import fn
+
 from domain.ids import UUID_TEXT
 from domain.reach import Reach
 from models.db.database import reading
@@ -22,6 +24,20 @@ def within(query: Any, reach: Reach) -> Any:
     if reach.user_id is not None:
         owned: Any = Document.alias()
         query = query.where(Job.document.in_(owned.select(owned.document_id).where(owned.user_id == reach.user_id)))
+    return query
+
+
+def one_within(query: Any, job: Any, reach: Reach) -> Any:
+    """Like `within`, for a subquery that selects one row of `job`, an alias of `Job`, by its key.
+
+    Such a subquery runs for many rows, and `within` would make SQLite read all of a user's documents each time.
+    """
+    if reach.tenant is not None:
+        query = query.where(job.tenant == reach.tenant)
+    if reach.user_id is not None:
+        owned: Any = Document.alias()
+        is_own = (owned.document_id == job.document) & (owned.user_id == reach.user_id)
+        query = query.where(fn.EXISTS(owned.select(owned.document_id).where(is_own)))
     return query
 
 

@@ -1,13 +1,15 @@
 """Deleting a document in a real browser."""
 
+from datetime import timedelta
+
 import pytest
 from playwright.sync_api import expect
 
 from models.admin.tokens import TokenScope
-from models.tables import UploadFile
-from tests.browser.day import LONG_NAME, NOON
+from models.tables import Attempt, Document, SentFile, UploadFile
+from tests.browser.day import LONG_NAME, NOON, complete_job
 from tests.support.browser_cases import BOTH_WAYS
-from tests.support.money import create_job
+from tests.support.money import add_attempt, create_job
 
 pytestmark = pytest.mark.usefixtures("empty")
 
@@ -49,3 +51,38 @@ def test_deleting_from_a_filtered_list_returns_to_it(visit):
         page.get_by_role("button", name="Delete document").click()
         expect(page).to_have_url(f"{visit.gateway.url}/dashboard/jobs?q=a%26b&tenant=acme&done=deleted")
         expect(page.locator(".jobs tbody .file")).to_have_text(left)
+
+
+def job_of(name, sha256, minutes_ago, *, upload=None):
+    """A completed job. `upload` is None, or whether the provider acknowledged the job's upload."""
+    at = NOON - timedelta(minutes=minutes_ago)
+    job = create_job(at, filename=name)
+    complete_job(job, at, bought=1)
+    Document.update(raw_sha256=sha256).where(Document.document_id == job.document_id).execute()
+    if upload is not None:
+        SentFile.create(job=job.job_id, sha256=sha256, sent_at=at, last_sent_at=at)
+    if upload:
+        attempt = add_attempt(job, 1000, at)
+        Attempt.update(provider_date=at).where(Attempt.attempt_id == attempt.attempt_id).execute()
+
+
+@BOTH_WAYS
+def test_a_file_stays_sent_when_its_first_job_is_deleted(visit, capture):
+    job_of("first.pdf", "a" * 64, 4, upload=True)
+    job_of("repeat.pdf", "a" * 64, 3)
+    job_of("cut-off.pdf", "b" * 64, 2, upload=False)
+    job_of("local.pdf", "c" * 64, 1)
+    page = visit.log_in()
+    page.goto(f"{visit.gateway.url}/dashboard/jobs?sent=yes")
+    open_delete_page(page, "first.pdf")
+    page.get_by_role("button", name="Delete document").click()
+
+    expect(page.locator(".jobs tbody a")).to_have_text(["cut-off.pdf", "repeat.pdf", "Deleted document"])
+    expect(page.locator(".jobs .sent")).to_contain_text(["may not have arrived", "A deleted job sent", "Its copy"])
+    expect(page.locator(".jobs tbody input")).to_have_count(2)
+    capture(page, "sent-files")
+    open_delete_page(page, "repeat.pdf")
+    expect(page.locator("#sent")).to_contain_text("sent the same file")
+    capture(page, "delete-repeat")
+    page.goto(f"{visit.gateway.url}/dashboard/jobs?sent=no")
+    expect(page.locator(".jobs tbody a")).to_have_text(["local.pdf"])

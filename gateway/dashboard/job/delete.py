@@ -17,6 +17,7 @@ from gateway.dashboard.frame import Page, redirect, text_params
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.search import PARAMETERS
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.sent_notes import describe_uploads
 from gateway.dashboard.session import current_session, read_form
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import changeable_job, check_user, may_change, visible_or_deleted_job
@@ -72,6 +73,7 @@ class DeleteDocumentPage(Page):
                 "jobs": len(states),
                 "unfinished": sum(state not in FINAL for state in states),
                 "was_sent": was_document_sent(job.document_id),
+                "upload": describe_uploads([job_id], viewer.reach, formatter).get(job_id),
                 "files": [(file, formatter.time(file.created_at)) for file in files],
                 "deletable": deletable,
                 "fingerprint": _fingerprint(deletable),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import nullcontext
+from dataclasses import replace
 from typing import Any, Final
 from uuid import uuid4
 
@@ -22,6 +23,7 @@ from gateway.dashboard.joblist.outcomes import ActionResult
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.joblist.upload import MAX_FILES, FileSubmitter
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.sent_notes import describe_uploads
 from gateway.dashboard.words.encodings import COMMON_ENCODINGS, UNKNOWN_ENCODING
 from gateway.dashboard.words.local_files import LOCAL_MODE
 from gateway.dependencies import Dependencies
@@ -55,9 +57,12 @@ class JobsPage(Page):
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             filters = job_filter(search, viewer, formatter)
-            jobs = list_jobs(filters, PAGE_SIZE + 1, after)
+            lists_sent = bool(filters.is_sent)
+            jobs = list_jobs(replace(filters, with_deleted_uploads=lists_sent), PAGE_SIZE + 1, after)
+            uploads = describe_uploads([job.job_id for job in jobs], viewer.reach, formatter) if lists_sent else {}
             return load_forms(viewer, formatter) | {
                 "jobs": job_views(jobs[:PAGE_SIZE], formatter, viewer.reach),
+                "uploads": uploads,
                 "more": encode_cursor(jobs[PAGE_SIZE - 1]) if len(jobs) > PAGE_SIZE else None,
                 "is_later": after is not None,
                 "whose": viewer.describe_within(search["tenant"]),

@@ -47,6 +47,7 @@ def job_filter(search: Mapping[str, str], viewer: Viewer, formatter: Formatter) 
         states=states,
         latest=search["state"] == UNRESOLVED,
         is_sent=is_sent,
+        senders=viewer.reach,
         text=search["q"] or None,
         waits_for=budget,
         since=since,

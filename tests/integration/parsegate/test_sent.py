@@ -12,15 +12,18 @@ from click.testing import CliRunner
 from structlog.testing import capture_logs
 
 from domain.job.states import JobState
+from domain.reach import EVERYTHING
 from gateway.v1.documents import sent
 from gateway.v1.documents.erasure import PENDING_AT_PROVIDER, PENDING_CLEANUP
 from models.admin.tokens import TokenScope, create_token
 from models.db.database import database
 from models.jobs.records import get_job
+from models.jobs.sent_files import find_uploads
 from models.migrations import migrate, newest, steps
-from models.tables import Job
+from models.tables import Job, SentFile
 from parsegate.cli import cli
 from tests.support.dashboard import dashboard_page, shown
+from tests.support.dashboard_visitor import Visitor
 from tests.support.database import KINDS
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.serving_site import site_of
@@ -217,3 +220,51 @@ def test_names_stay_text_in_a_spreadsheet(site):
 @pytest.mark.parametrize("query", ["since=soon", "since=1d&until=2d", "cursor=x", "limit=0", "user=ann"])
 def test_bad_parameters_are_refused(site, query):
     assert site.http.get(f"/v1/sent?{query}").status_code == 400
+
+
+def sent_and_unsent(site, token=None):
+    """The jobs that the dashboard's filter lists under Yes and under No."""
+    visitor = Visitor(site.gateway)
+    with visitor.http:
+        visitor.log_in(token or site.gateway.token(TokenScope.ADMIN))
+        pages = [visitor.http.get("/dashboard/jobs", params={"sent": value}).text for value in ("yes", "no")]
+    return [{UUID(job_id) for job_id in shown(page)} for page in pages]
+
+
+def test_a_repeat_counts_as_sent_also_after_the_first_job_is_deleted(site):
+    content = make_pdf(site.folder / "a.pdf", ["Paid for."]).read_bytes()
+    first, repeat, deleted_repeat = (parse(site, name, content)[0] for name in ("secret.pdf", "b.pdf", "c.pdf"))
+    local, _ = parse(site, "local.pdf", mode="local")
+    for job in (first, deleted_repeat):
+        site.http.delete(f"/v1/documents/{job.job_id}").raise_for_status()
+    site.world.drain()
+
+    assert sent_and_unsent(site) == [{first.job_id, repeat.job_id}, {local.job_id}]
+    assert "secret" not in dashboard_page(site.gateway, "jobs?sent=yes")
+    [upload] = find_uploads([repeat.job_id, local.job_id], EVERYTHING).values()
+    assert (upload.job_id, upload.confirmed, upload.provider_copy) == (first.job_id, True, "deleted")
+    assert "has not been uploaded" not in dashboard_page(site.gateway, f"jobs/{repeat.job_id}/delete")
+    assert "has not been uploaded" in dashboard_page(site.gateway, f"jobs/{local.job_id}/delete")
+
+
+def test_an_upload_out_of_reach_does_not_count_on_the_dashboard(site):
+    content = make_pdf(site.folder / "a.pdf", ["Paid for."]).read_bytes()
+    anns, _ = parse(site, "a.pdf", content, tenant="acme", user_id="ann")
+    bobs, _ = parse(site, "b.pdf", content, tenant="acme", user_id="bob")
+    foreign, _ = parse(site, "c.pdf", content, tenant="globex", mode="local")
+
+    def seen_by(**reach):
+        return sent_and_unsent(site, create_token(str(uuid4()), TokenScope.READ, now=site.world.now(), **reach))
+
+    assert sent_and_unsent(site) == [{anns.job_id, bobs.job_id, foreign.job_id}, set()]
+    assert seen_by(tenant="acme") == [{anns.job_id, bobs.job_id}, set()]
+    assert seen_by(tenant="acme", user_id="bob", is_private=True) == [set(), {bobs.job_id}]
+    assert seen_by(tenant="globex") == [set(), {foreign.job_id}]
+
+
+def test_an_upload_whose_hash_was_lost_counts_for_its_document(site):
+    job, _ = parse(site, "a.pdf")
+    later, _ = parse(site, "b.pdf", mode="local")
+    Job.update(document=job.document_id, redoes=job.job_id).where(Job.job_id == later.job_id).execute()
+    SentFile.update(sha256=None).execute()
+    assert sent_and_unsent(site) == [{job.job_id, later.job_id}, set()]

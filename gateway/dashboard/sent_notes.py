@@ -1,0 +1,37 @@
+"""Says whether a job's file was uploaded to the provider, with the facts that `parsegate sent` shows."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+from uuid import UUID
+
+from domain.reach import Reach
+from gateway.dashboard.money import Formatter
+from models.jobs.sent_files import ProviderCopy, SentRow, find_uploads
+
+_COPIES: Final[Mapping[ProviderCopy, str]] = {
+    ProviderCopy.DELETING: "Its copy there has yet to be deleted.",
+    ProviderCopy.DELETED: "Its copy there was deleted.",
+    ProviderCopy.UNCONFIRMED: "The deletion of its copy there is not confirmed.",
+}
+
+
+def describe_uploads(job_ids: Sequence[UUID], reach: Reach, formatter: Formatter) -> dict[UUID, str]:
+    """Say when each job's file was sent, and what became of it. Jobs whose file was not sent are left out."""
+    return {job_id: _describe(job_id, upload, formatter) for job_id, upload in find_uploads(job_ids, reach).items()}
+
+
+def _describe(job_id: UUID, upload: SentRow, formatter: Formatter) -> str:
+    at = formatter.time(upload.sent_at)
+    if upload.job_id == job_id:
+        sentences = [f"Sent to LlamaParse at {at}."]
+    elif upload.filename is None:
+        sentences = [f"A deleted job sent the same file to LlamaParse at {at}."]
+    else:
+        sentences = [f"Another job sent the same file to LlamaParse at {at}."]
+    if not upload.confirmed:
+        sentences.append("The upload began, but may not have arrived.")
+    if upload.provider_copy in _COPIES:
+        sentences.append(_COPIES[upload.provider_copy])
+    return " ".join(sentences)
