@@ -168,6 +168,10 @@ def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, st
         return {"extension": detect_extension(content)}
     # Imported late: most children only count, and the Office and HTML readers take five times as long to load as
     # everything else.
+    if task["do"] == "decode":
+        from parsegate_local.text.unstated_encoding import detect_unstated_encoding  # noqa: PLC0415
+
+        return {"is_unstated": detect_unstated_encoding(content, task["filename"])}
     if task["do"] == "draw":
         from parsegate_local.previews.page_image import draw_page  # noqa: PLC0415
 

@@ -250,6 +250,13 @@ class ParserPool:
             logger.exception("The local parser failed, so a spreadsheet is priced for the provider")
             return False
 
+    def has_unstated_encoding(self, content: BinaryIO, filename: str) -> bool:
+        """Run `detect_unstated_encoding` in a child. False for a refused file. Otherwise raises as `count` does."""
+        try:
+            return bool(self._run({"do": "decode", "filename": filename}, content, self._parse_s)["is_unstated"])
+        except (DocumentRefused, RequestRejected):
+            return False
+
     def detect_extension(self, content: BinaryIO) -> str | None:
         """Run `file_extension.detect_extension` in a child. Raises the same errors as `count`."""
         try:

@@ -223,7 +223,8 @@ def _lock_latest_job(document_id: UUID, submission: Submission) -> Job:
 def _repeated_job(last: Job, submission: Submission, content_sha256: str | None, corrects: Corrects) -> Job | None:
     """The job of the submission that this one repeats, or None if it is a correction. Raises `RequestConflict`."""
     # The fingerprint does not tell `provider` from a default, which may have been `auto`.
-    is_read_alike = submission.routing in (None, last.routing) and not _needs_other_encoding(last, submission)
+    needs_other_encoding = _needs_other_encoding(last, submission)
+    is_read_alike = submission.routing in (None, last.routing) and not needs_other_encoding
     if is_read_alike and _is_same_request(last, submission, content_sha256):
         return last
     obstacle = "Use another document_id." if corrects is Corrects.NEVER else why_not_correctable(last, submission)
@@ -232,7 +233,8 @@ def _repeated_job(last: Job, submission: Submission, content_sha256: str | None,
     replaced = find_replaced_job(last.document_id, submission, content_sha256)
     if replaced is not None or obstacle is None:
         return replaced
-    if has_local_only_tag(submission.tags):
+    only_changes_encoding = needs_other_encoding and has_local_only_tag(last.tags)
+    if has_local_only_tag(submission.tags) and not only_changes_encoding:
         if _is_same_document(last, submission, content_sha256):
             return last
         obstacle = f"{obstacle} The tag {LOCAL_ONLY_TAG} was not added: that takes the same file, tier and options."

@@ -4,18 +4,14 @@ from __future__ import annotations
 
 from typing import BinaryIO
 
-from domain.errors import DocumentRefused, RequestRejected
 from parsegate_local.file_types.file_kind import MAX_TEXT_BYTES, file_kind
 from parsegate_local.file_types.text_kind import text_kind
 from parsegate_local.text.encoding import declared_encoding, decode_without_guess, source_encoding
 
 
 def detect_unstated_encoding(content: BinaryIO, filename: str) -> bool:
-    """Whether a file is text that is not Unicode, and declares no charset that fits it."""
-    try:
-        kind = text_kind(content, filename, file_kind(content, filename))
-    except (DocumentRefused, RequestRejected):
-        return False
+    """Whether a file is text that is not Unicode, and declares no charset that fits it. Raises as `text_kind` does."""
+    kind = text_kind(content, filename, file_kind(content, filename))
     if kind not in {"text", "csv", "markdown", "html", "xml_workbook", "mail"}:
         return False
     content.seek(0)

@@ -252,10 +252,12 @@ def test_upload_takes_an_encoding_and_refuses_an_unknown_one(visit):
         page.get_by_label("Encoding").fill(encoding)
         page.get_by_role("button", name="Upload and parse").click()
 
+    visit.expected.append("status of 422")
+    jobs = Job.select().count()
     upload("dos-9")
     expect(page.get_by_label("Encoding")).to_have_attribute("aria-invalid", "true")
-    assert Job.select().count() == 0
+    assert Job.select().count() == jobs
 
     upload("IBM850")
     expect(page.get_by_role("heading", level=1)).to_contain_text("a.csv")
-    assert Job.get().document.encoding == "cp850"
+    assert Job.get_by_id(page.url.partition("?")[0].rpartition("/")[2]).document.encoding == "cp850"

@@ -65,6 +65,22 @@ def test_a_wrong_name_can_be_corrected(site):
         assert (NAMES in result()) == (name == "cp850")
 
 
+@pytest.mark.parametrize("flags", [LOCAL, ("--tag", "local-only")], ids=str)
+def test_a_new_folder_does_not_get_the_earlier_guess(site, flags):
+    parse(site, *flags)
+    parse(site, *flags, *DOS, folder="new")
+    assert NAMES in result(folder="new")
+
+
+def test_with_the_id_of_a_guessed_result_it_is_refused_and_not_ignored(site):
+    arguments = ("parse", "in/dos.csv", "-o", "out", "--tag", "local-only", "--document-id", Path.cwd().name)
+    assert site.run(*arguments).status == 0
+    guessed = result()
+    outcome = site.run(*arguments, *DOS)
+    assert (outcome.status, "document_id" in outcome.output, result()) == (1, True, guessed)
+    assert site.run(*arguments).status == 0
+
+
 def test_a_file_that_was_kept_local_is_renewed_locally_by_a_paid_run(site):
     parse(site, *LOCAL)
     before = site.billed()

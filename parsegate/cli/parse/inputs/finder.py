@@ -40,7 +40,6 @@ MAX_NAMED_TYPES: Final = 5
 _URL: Final = re.compile(r"(https?|s3)://", re.IGNORECASE)
 _WILDCARD: Final = re.compile(r"[*?\[]")
 _MAGIC: Final = {b"\x89PNG": "png", b"\xff\xd8\xff": "jpg", b"GIF8": "gif", b"RIFF": "webp", b"{\\rtf": "rtf"}
-_NEVER_TEXT: Final = frozenset({".pdf", ".docx", ".xlsx", ".pptx", ".png", ".jpg", ".jpeg", ".tif", ".tiff"})
 _EXTENSIONS: Final = {"text": "txt"} | {kind: kind for kind in ("pdf", "tiff", "html", "docx", "xlsx", "pptx")}
 
 
@@ -75,15 +74,6 @@ class Input:
     def is_non_document(self) -> bool:
         """Whether `documents_only` keeps this file from being uploaded. False for a URL or an unreadable file."""
         return self._detect(detect_non_document)
-
-    def may_need_encoding(self) -> bool:
-        """Whether the local parser would guess this file's encoding. For a URL, only its name can rule that out."""
-        # Imported late, because only ``--encoding`` needs the libraries that decode text.
-        from parsegate_local.text.unstated_encoding import detect_unstated_encoding
-
-        if self.is_url:
-            return file_suffix(self.filename) not in _NEVER_TEXT
-        return self._detect(detect_unstated_encoding)
 
     def _detect(self, detect: Callable[[BinaryIO, str], bool]) -> bool:
         if self.is_url:

@@ -16,6 +16,7 @@ from domain.settings import Mode
 from parsegate.cli.parse.decisions.actions import Decision
 from parsegate.cli.parse.decisions.decision import is_up_to_date
 from parsegate.cli.parse.drive.comparison import Comparison
+from parsegate.cli.parse.inputs.encodings import find_inputs_without_encoding
 from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.parse.plan.fingerprints import Fingerprints
 from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
@@ -157,6 +158,8 @@ class Planner:
     def tasks(self, versions: Mapping[Input, Version], drive: Comparison, local: LocalInputs) -> Iterator[Task]:
         new = (item.label for item in versions if drive.needs_name(item))
         namer = Namer(self._manifest.folder, self._manifest.names(), new)
+        encoding = self._fields.get("encoding")
+        without_encoding = find_inputs_without_encoding(versions) if encoding else set()
         for item, version in versions.items():
             entry = self._entry(item, drive, namer)
             fingerprints = Fingerprints(version.content, item.filename, self._fields, is_routed=self._is_routed)
@@ -170,7 +173,7 @@ class Planner:
                 is_guessed=item in local.guessed,
                 is_non_document=self._withholds(item),
                 has_mode_real=self._fields.get("mode") == Mode.REAL,
-                encoding=self._encoding_for(item),
+                encoding=encoding if item in without_encoding else None,
             )
             origin = Origin.LOCAL_PARSER if task.stays_local else self._server.origin
             if not _is_current(entry, fingerprints, origin):
@@ -181,10 +184,6 @@ class Planner:
                 self._report.unchanged(item.shown, task.entry)
             else:
                 yield task
-
-    def _encoding_for(self, item: Input) -> str | None:
-        encoding = self._fields.get("encoding")
-        return encoding if encoding and item.may_need_encoding() else None
 
     def _add_provenance(self, task: Task) -> None:
         """Complete the entry of an earlier release's result. Its server may no longer have the job."""
