@@ -152,9 +152,13 @@ def check_schema() -> None:
     current, known = applied(), newest()
     if current > known:
         raise WrongSchema(_too_new(current))
+    if current == 0:
+        raise WrongSchema("The database is empty. Run 'parsegate db migrate'.")
     if current < known:
-        state = "is empty" if current == 0 else f"has schema version {current}, but Parsegate needs {known}"
-        raise WrongSchema(f"The database {state}. Run 'parsegate db migrate'.")
+        raise WrongSchema(
+            f"The database has schema version {current}, but Parsegate needs {known}. "
+            "Stop every Parsegate process that uses it, and then run 'parsegate db migrate'."
+        )
 
 
 def _too_new(current: int) -> str:

@@ -36,7 +36,7 @@ from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars
 from parsegate.cli.output import json_option, print_json
 from parsegate.runtime.data_folder import check_not_moved, lock_data_dir
-from parsegate.runtime.database import existing_database
+from parsegate.runtime.database import check_no_older_server, existing_database
 
 _BUDGET_FIELDS: Final = {Period.DAY: "daily_budget_usd", Period.MONTH: "monthly_budget_usd"}
 
@@ -222,6 +222,8 @@ def db() -> None:
 def migrate_schema(new_installation: bool) -> None:
     """Apply pending schema migrations. Safe to run concurrently.
 
+    Stop the processes of an earlier version first, because they cannot use the new schema.
+
     Example: parsegate db migrate
     """
     settings = read_settings()
@@ -230,8 +232,11 @@ def migrate_schema(new_installation: bool) -> None:
     if settings.database_url is None:
         create_data_dir(settings)
     open_database(url)
-    applied = migrate(new_installation=new_installation)
-    close_connection()
+    try:
+        check_no_older_server(settings)
+        applied = migrate(new_installation=new_installation)
+    finally:
+        close_connection()
     click.echo("\n".join(f"Applied {name}" for name in applied) if applied else "The schema is up to date.")
     warn_about_database(settings)
 
