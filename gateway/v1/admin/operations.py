@@ -105,7 +105,6 @@ class ModeResponse(ResponseModel):
     version: str = Field(description="The server's version.")
     provider: str | None
     simulator: bool
-    enforces_local_only: bool = Field(description="True: a document with the tag `local-only` is never uploaded.")
     local_version: int = Field(description="The version of the server's local parser.")
     endpoints: list[ProviderEndpointResponse]
     out_of_credits_until: Time | None
@@ -244,7 +243,6 @@ class ModeResource(Resource):
             version=_VERSION,
             provider=redact_url(self._settings.base_url) if self._settings.api_key is not None else None,
             simulator=is_trial(),
-            enforces_local_only=True,
             local_version=LOCAL_VERSION,
             endpoints=[ProviderEndpointResponse.from_status(view) for view in list_breakers(self._clock())],
             out_of_credits_until=exhausted_until,
