@@ -10,6 +10,7 @@
     │   ├── SourceUnavailable         a document's source or a callback receiver is not responding
     │   └── StoreUnavailable          the database, broker or file store is unavailable
     │       ├── StoreRefused          access denied; start-up fails, running processes wait
+    │       ├── ParserUnavailable     no local parser could be started
     │       └── EventQueueFull        one consumer's queue rejected an event; the others received it
     ├── Permanent                     retrying cannot help; the job fails
     │   ├── RequestRejected           invalid request: malformed, empty, too large, unreadable source
@@ -119,6 +120,12 @@ class StoreRefused(StoreUnavailable):
     """The database or broker denied access. Jobs wait until an operator fixes the cause."""
 
     reason = "store_refused"
+
+
+class ParserUnavailable(StoreUnavailable):
+    """No local parser could be started, as on an overloaded machine. Jobs that need one wait."""
+
+    reason = "parser_unavailable"
 
 
 class EventQueueFull(StoreUnavailable):

@@ -24,7 +24,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Any, Final, NamedTuple
 
-from domain.errors import DocumentRefused, StoreUnavailable
+from domain.errors import DocumentRefused, ParserUnavailable
 from domain.system import group_usage
 from parsegate_local.file_types.file_kind import HEAD_BYTES, MAX_TEXT_BYTES, SPLIT_ADVICE, may_be_text
 from parsegate_local.file_types.size_limit import LARGE_MAILBOX_ADVICE
@@ -93,7 +93,7 @@ class Child:
         missing: the parts of its confinement that the system lacks, in words.
 
     Raises:
-        StoreUnavailable: the child did not start.
+        ParserUnavailable: the child did not start.
     """
 
     def __init__(self, memory_bytes: int, max_resident_bytes: int, stall_s: float, sandbox: Sandbox) -> None:
@@ -107,7 +107,7 @@ class Child:
                 self.missing = self._wait_until_ready()
                 self._held = held.pop_all()
         except OSError as error:
-            raise StoreUnavailable(f"cannot start a local parser: {error}") from error
+            raise ParserUnavailable(f"cannot start a local parser: {error}") from error
 
     def _start(self, arguments: list[str], held: ExitStack) -> None:
         self._folder = tempfile.mkdtemp(prefix="parsegate-parser-")
@@ -139,7 +139,7 @@ class Child:
             is_late = time.monotonic() >= deadline
             greeting = {"failed": "it timed out" if is_late else f"it exited with status {self._process.returncode}"}
         if "failed" in greeting:
-            raise StoreUnavailable(f"cannot start a local parser: {greeting['failed']}")
+            raise ParserUnavailable(f"cannot start a local parser: {greeting['failed']}")
         return list(greeting.get("missing", ()))
 
     @property

@@ -1,4 +1,4 @@
-"""Ends a run whose server cannot store files, as on a full disk. Every further file would fail or wait."""
+"""Ends a run whose server cannot store files, as on a full disk, or start a parser. Every further file would fail."""
 
 from __future__ import annotations
 
@@ -8,17 +8,18 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
-from domain.errors import StoreUnavailable
+from domain.errors import ParserUnavailable, StoreUnavailable
 from domain.settings import Settings
 from parsegate.cli.formatting import sentence
 from parsegate_client import APIError
 
+ASK_DOCTOR: Final = "For more, run 'parsegate doctor' with the server's settings."
 RESUME: Final = "Once that is fixed, run the same command to resume; nothing is paid twice."
 
 
 def is_store_error(error: Exception) -> bool:
-    """Whether the server said that its database or file store is unavailable, also after the client's retries."""
-    return isinstance(error, APIError) and error.code == StoreUnavailable.reason
+    """Whether the server said that its database, file store or parser is unavailable, also after retries."""
+    return isinstance(error, APIError) and error.code in (StoreUnavailable.reason, ParserUnavailable.reason)
 
 
 def check_disks(settings: Settings) -> None:
@@ -47,10 +48,12 @@ def naming_full_disks(settings: Settings) -> Iterator[None]:
     except APIError as error:
         if not is_store_error(error):
             raise
+        if error.code == ParserUnavailable.reason:
+            cause = _describe_disks(_find_full_disks(settings)) or "Its machine may be too busy, or short of memory."
+            raise ParserUnavailable(f"The server cannot start a local parser. {cause} {ASK_DOCTOR} {RESUME}") from error
         where = _describe_disks(_free_bytes(settings)) or "Its disk may be full."
         raise StoreUnavailable(
-            f"The server cannot use its database or file store. {where} For more, run 'parsegate doctor' with the "
-            f"server's settings. {RESUME}"
+            f"The server cannot use its database or file store. {where} {ASK_DOCTOR} {RESUME}"
         ) from error
 
 
