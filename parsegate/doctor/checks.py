@@ -15,7 +15,6 @@ import peewee
 import psycopg
 
 import parsegate_client
-from actors.data_set import identify_provider
 from domain.config.proxies import Proxies
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE, read_dotenv, redact_url
 from domain.errors import ADD_CREDITS, NO_CREDITS, BadSetting, ParsegateError, StoreUnavailable
@@ -155,6 +154,8 @@ def _check_key_use(settings: Settings, *, has_server: bool) -> Iterator[Finding]
     try:
         check_key_use(settings)
     except SecondLedger as refusal:
+        from actors.data_set import identify_provider  # noqa: PLC0415 - it loads every actor, which is slow
+
         with suppress(ParsegateError):  # The check of the provider reports that.
             if identify_provider(settings).data_set is DataSet.TRIAL:
                 return
