@@ -15,6 +15,7 @@ import uuid
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
+from queue import Empty, SimpleQueue
 from wsgiref.simple_server import make_server
 
 import falcon
@@ -22,6 +23,7 @@ import pika
 
 USER_ID = "5d1f2a34-8c1b-4f6e-a1b2-3c4d5e6f7081"
 """The document's owner. In a real service, use the id of the logged-in user."""
+CONFIRM_TIMEOUT_S = 10
 
 
 def read_body(req: falcon.Request) -> Iterator[bytes]:
@@ -65,11 +67,18 @@ class Documents:
             "tier": "cost_effective",
         }
         # One connection per message is simple and thread-safe. At high volume, reuse a connection.
-        with pika.BlockingConnection(pika.URLParameters(self._amqp_url)) as connection:
+        with pika.Connection(pika.URLParameters(self._amqp_url)) as connection:
             channel = connection.channel()
-            channel.confirm_delivery()  # publishing now raises if RabbitMQ does not accept the message
+            # RabbitMQ returns a message that no queue takes, and confirms it afterwards. So the first answer counts.
+            answers: SimpleQueue[object] = SimpleQueue()
+            channel.add_on_return_callback(lambda _channel, method, *_: answers.put(method))
+            channel.confirm_delivery(lambda frame: answers.put(frame.method))
             kept = pika.BasicProperties(content_type="application/json", delivery_mode=2)
             channel.basic_publish("parsegate.submit", "", json.dumps(message).encode(), kept, mandatory=True)
+            with suppress(Empty):
+                if isinstance(answers.get(timeout=CONFIRM_TIMEOUT_S), pika.spec.Basic.Ack):
+                    return
+        raise falcon.HTTPServiceUnavailable(title="RabbitMQ did not accept the message")
 
 
 if __name__ == "__main__":

@@ -12,9 +12,11 @@ from typing import Any
 from uuid import uuid4
 
 import httpx
+import pika
 import playwright
 import pytest
 
+from domain.wire.messages import declarations
 from domain.wire.signatures import callback_secret
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.support.database import database_of
@@ -89,6 +91,7 @@ def test_uploaded_document_is_parsed_and_listeners_are_notified(
                 one.wait_for(f"document.parsed {answer.json()['document_id']} completed")
         for framing in ("Content-Length: 9\r\n\r\ncut", "Transfer-Encoding: chunked\r\n\r\n9\r\ncut"):
             assert status_of_cut_upload(uploads.ready_url(), framing) == 400
+        assert "Warning" not in listener.output + uploads.output
         listener.process.send_signal(signal.SIGINT)
         assert (listener.wait(), "Traceback" in listener.output) == (0, False)
         with LETTER.open("rb") as file:
@@ -97,6 +100,28 @@ def test_uploaded_document_is_parsed_and_listeners_are_notified(
         callbacks.wait_for(f"document.parsed {submitted['document_id']} completed")
         forged = httpx.post(callbacks.ready_url(), json={}, headers={"webhook-id": "1", "webhook-signature": "v1,eA=="})
         assert forged.status_code == 401
+
+
+def test_the_rabbitmq_examples_notice_that_their_queue_is_gone(fresh_amqp_url: str, tmp_path: Path) -> None:
+    env = {"AMQP_URL": fresh_amqp_url, "UPLOADS": str(tmp_path), "PORT": "0"}
+
+    def example(name: str) -> Program:
+        return Program(str(EXAMPLES / name), folder=tmp_path, environment=env, executable=sys.executable)
+
+    with pika.BlockingConnection(pika.URLParameters(fresh_amqp_url)) as connection:
+        channel = connection.channel()
+        for method, arguments in declarations():
+            getattr(channel, method)(**arguments)
+        with example("listen.py") as listener, example("upload_service.py") as uploads:
+            listener.wait_for("^ready")
+            url = f"{uploads.ready_url()}/documents/a.txt"
+            assert httpx.put(url, content=b"a", timeout=30).status_code == 202
+
+            channel.queue_delete("submit")
+            channel.queue_delete("events.example")
+
+            assert httpx.put(url, content=b"a", timeout=30).status_code == 503
+            assert listener.wait() == 1
 
 
 def test_http_example_passes_on_parsegate_errors(tmp_path: Path) -> None:
