@@ -20,7 +20,7 @@ ENCODED_TEXT_WARNING: Final = (
     "The file is parsed locally and is not uploaded, "
     "because LlamaParse does not read e-mail, MHTML, PostScript or Base64."
 )
-"""Keep the wording, because an output folder's record knows such a result only by this warning."""
+"""Keep the wording, because stored results have it."""
 NOT_UPLOADED: Final = f"It was not uploaded, because {WHY_NOT_UPLOADED}."
 """Ends a refusal. It names no way to upload the file, because its raw source can cost a whole budget."""
 

@@ -58,6 +58,16 @@ def has_earlier_version(job: JobRow) -> bool:
     return _has_pages_before(job, LOCAL_VERSION)
 
 
+def last_change_for(filename: str) -> int:
+    """The version from which on a local result is current, as far as only its file's name tells."""
+    groups = (group for group in LAST_CHANGED if group is not FileGroup.OLD_WORD or _has_old_word_name(filename))
+    return max(LAST_CHANGED[group] for group in groups)
+
+
+def _has_old_word_name(filename: str) -> bool:
+    return extension(filename) in {"doc", "dot"}
+
+
 def _has_pages_before(job: JobRow, version: int) -> bool:
     stored_version = local_version_of(job)
     return stored_version is not None and stored_version < version
@@ -68,6 +78,5 @@ def _file_group(job: JobRow) -> FileGroup:
     if is_counted_exactly:
         return FileGroup.PDF_OR_IMAGE
     if is_word_or_slides(job):
-        is_old_word = extension(job.document.filename) in {"doc", "dot"}
-        return FileGroup.OLD_WORD if is_old_word else FileGroup.WORD_OR_SLIDES
+        return FileGroup.OLD_WORD if _has_old_word_name(job.document.filename) else FileGroup.WORD_OR_SLIDES
     return FileGroup.OTHER

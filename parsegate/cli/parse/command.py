@@ -29,7 +29,7 @@ from parsegate.cli.parse.kept_local.local_only import LocalOnly
 from parsegate.cli.parse.plan.planner import Plan, Planner, Version, read_inputs
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.pricing.quote import check_fields, is_routed, price_plan, quote_lines
-from parsegate.cli.parse.record.manifest import Manifest, Origin, open_manifest
+from parsegate.cli.parse.record.manifest import Manifest, open_manifest
 from parsegate.cli.parse.report.guessed_files import RepeatableCommand, note_guessed_files
 from parsegate.cli.parse.report.json_lines import JsonLines
 from parsegate.cli.parse.report.printed_result import check_single, output_folder, print_result
@@ -314,8 +314,8 @@ class _Steps:
 
     def _forget_simulated_jobs(self) -> None:
         """Make a live run replace the simulator's results, even if it has only the local parser."""
-        for item in self.versions:
-            entry = self.manifest.by_source(item.source)
-            if entry is not None and entry.origin == Origin.SIMULATOR and entry.job_id is not None:
+        sources = {item.source for item in self.versions}
+        for entry in self.manifest.simulated():
+            if entry.source in sources:
                 entry.forget_job()
                 self.manifest.save(entry)

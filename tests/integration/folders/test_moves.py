@@ -163,11 +163,11 @@ def test_unchanged_files_keep_their_names_when_a_link_is_switched(local):
     assert files() == ["a.md", "b.txt.md"]
 
 
-@pytest.mark.parametrize("name", ["notes.txt", "notes.md", "notes.rst"])
-def test_an_emptied_text_file_is_stale_until_it_has_text_again(local, name):
+@pytest.mark.parametrize(("name", "rest"), [("notes.txt", ""), ("notes.md", "\ufeff\r\n"), ("notes.rst", "")])
+def test_an_emptied_text_file_is_stale_until_it_has_text_again(local, name, rest):
     write(f"in/{name}", "in/a.txt")
     local("in")
-    Path("in", name).write_text("")
+    Path("in", name).write_text(rest, "utf-8")
 
     assert statuses(local("in"))[f"in/{name}"] == "stale"
     assert statuses(local("in", "--prune"))[f"in/{name}"] == "pruned"
@@ -176,6 +176,12 @@ def test_an_emptied_text_file_is_stale_until_it_has_text_again(local, name):
 
     write(f"in/{name}")
     assert (statuses(local("in"))[f"in/{name}"], files()) == ("new", ["a.md", "notes.md"])
+
+
+def test_a_text_file_that_was_always_blank_goes_on_failing(local):
+    write("in/a.txt")
+    Path("in/blank.txt").write_text("\n")
+    assert [statuses(local("in"))["in/blank.txt"] for _ in range(2)] == ["failed", "failed"]
 
 
 def test_the_only_file_of_a_folder_can_be_emptied(local):

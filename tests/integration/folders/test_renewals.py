@@ -8,7 +8,7 @@ from uuid import uuid4
 
 import pytest
 
-from domain.job.local_version import LOCAL_VERSION
+from domain.job.local_version import LAST_CHANGED, LOCAL_VERSION, FileGroup
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from models.tables import Job
 from parsegate.cli.parse.server.interface import Server
@@ -348,3 +348,12 @@ def test_a_replaced_result_comes_with_the_warnings_of_its_retry(site, output):
 
     assert warning in site.run("parse", "in/a.pdf", *output, "--mode", "local").output
     assert len(site.jobs()) == 2
+
+
+def test_a_current_result_of_the_last_release_is_not_rewritten_although_the_server_has_lost_it(site):
+    Path("in/a.pdf").write_bytes(mixed_pdf("pp", uuid4().hex))
+    site.run(*LOCAL)
+    store_as_version(LAST_CHANGED[FileGroup.PDF_OR_IMAGE])
+    site.delete(site.jobs())
+
+    assert ("1 unchanged." in site.run(*LOCAL).output, site.jobs()) == (True, [])

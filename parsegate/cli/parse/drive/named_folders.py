@@ -119,7 +119,9 @@ class NamedFolders:
     def _is_emptied(self, item: Input, manifest: Manifest) -> bool:
         if item.source not in self.paths or not is_empty_text(item.location):
             return False
-        return self.contains(item.source) and manifest.by_source(item.source) is not None
+        entry = manifest.by_source(item.source)
+        has_always_failed = entry is not None and entry.has_failed and not manifest.files(entry.name)
+        return entry is not None and not has_always_failed and self.contains(item.source)
 
     def _places(self, source: str) -> Iterator[tuple[str, str]]:
         """Yield each argument that contained a recorded file, with the rest of that file's path."""

@@ -9,7 +9,7 @@ from typing import Final
 from domain.errors import RequestRejected
 from domain.job.document_extensions import has_document_extension
 from parsegate_local.examined_file import ExaminedFile
-from parsegate_local.file_types.file_kind import file_size, file_suffix, has_text_name, reject_media
+from parsegate_local.file_types.file_kind import file_size, file_suffix, has_text_name, marked_encoding, reject_media
 from parsegate_local.file_types.lfs_pointers import reject_lfs_pointer
 from parsegate_local.file_types.non_documents import has_json_name
 from parsegate_local.pool import ParserInternalError, ParserPool
@@ -37,6 +37,8 @@ _SHORTCUT_SUFFIXES: Final = frozenset(
     }
 )
 """Such a file has only the address of a document, often as text that would pass for a document itself."""
+MAX_BLANK_BYTES: Final = 16
+"""An editor or a shell that empties a file may leave a byte order mark and a few line ends."""
 
 
 def is_clutter(name: str) -> bool:
@@ -45,9 +47,13 @@ def is_clutter(name: str) -> bool:
 
 
 def is_empty_text(path: str) -> bool:
-    """Whether a file is empty, and is text by its name. An empty file of another type may be a placeholder."""
+    """Whether a file is text by its name, and is empty or blank. An empty file of another type may be a placeholder."""
     try:
-        return os.path.getsize(path) == 0 and has_text_name(path)
+        if os.path.getsize(path) > MAX_BLANK_BYTES or not has_text_name(path) or not os.path.isfile(path):
+            return False
+        with open(path, "rb") as file:
+            head = file.read()
+            return not head.decode(marked_encoding(head) or "ascii", errors="replace").strip()
     except OSError:
         return False
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from domain.job.callers import new_command_id
+from domain.job.local_version import LOCAL_VERSION, last_change_for
 from domain.job.page_sets import PageSet
 from domain.job.states import JobState
 from domain.result.completeness import remaining_pages_warning
@@ -202,7 +203,10 @@ class Planner:
     def _is_up_to_date(self, entry: Entry, origin: Origin) -> bool:
         if (entry.is_non_document or entry.has_long_sheet) and "documents_only" not in self._fields:
             return False
-        return is_up_to_date(entry, origin, self._server.local_version) and self._writer.is_complete(entry)
+        local_version = self._server.local_version
+        if local_version == LOCAL_VERSION:  # Only the server knows what another version has changed.
+            local_version = last_change_for(entry.submitted_name)
+        return is_up_to_date(entry, origin, local_version) and self._writer.is_complete(entry)
 
     def _entry(self, item: Input, drive: Comparison, namer: Namer) -> Entry:
         """Return the input's entry. One that has none takes along the entry from before its tree was moved."""

@@ -154,7 +154,7 @@ def _local_lines(tasks: Sequence[Task]) -> Iterator[str]:
     if chosen := sum(not task.is_guessed for task in kept):
         yield f"Quote: {count(chosen, 'document')} for which local mode was chosen, at no cost."
     if guessed := len(kept) - chosen:
-        yield f"Quote: {count(guessed, 'new document')} that may have to stay local, at no cost."
+        yield f"Quote: {count(guessed, 'document')} that may have to stay local, at no cost."
     if others := sum(task.is_non_document for task in untagged):
         yield f"Quote: {count(others, 'non-document file')}, read locally at no cost."
 

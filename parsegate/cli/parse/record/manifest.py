@@ -288,6 +288,11 @@ class Manifest:
         condition = "fingerprint > ? AND fingerprint < ? ORDER BY json_extract(entry, '$.origin') DESC, name NOT LIKE ?"
         return self._entries(condition, f"{content} ", f"{content}!", f"{KEPT_FOLDER}/%")
 
+    def simulated(self) -> list[Entry]:
+        """Find the entries whose job went to the simulator."""
+        entries = self._entries("json_extract(entry, '$.origin') = ?", Origin.SIMULATOR)
+        return [entry for entry in entries if entry.job_id is not None]
+
     def kept(self) -> list[Entry]:
         """Find the results that were set aside."""
         return list(self._entries("name > ? AND name < ?", f"{KEPT_FOLDER}/", f"{KEPT_FOLDER}0"))  # "0" follows "/".

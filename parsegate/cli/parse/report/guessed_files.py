@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Sequence
-from typing import Final
+from collections.abc import Sequence
+from typing import Any, Final
 
 import click
 
@@ -22,19 +22,17 @@ class RepeatableCommand(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         typed = list(args)
         rest = super().parse_args(ctx, args)
-        ctx.meta[_TYPED_OPTIONS] = list(self._options(ctx, typed))
+        values, _, given = self.make_parser(ctx).parse_args(typed)
+        options = (one for one in given if isinstance(one, click.Option) and one.name not in _NOT_REPEATED)
+        ctx.meta[_TYPED_OPTIONS] = {option.name: _spell(option, values[option.name]) for option in options}
         return rest
 
-    def _options(self, ctx: click.Context, arguments: list[str]) -> Iterator[str]:
-        values, _, given = self.make_parser(ctx).parse_args(arguments)
-        for option in dict.fromkeys(given):
-            if not isinstance(option, click.Option) or option.name in _NOT_REPEATED:
-                continue
-            if option.is_flag:
-                yield option.opts[0]
-                continue
-            for value in values[option.name] if option.multiple else [values[option.name]]:
-                yield from (option.opts[0], value)
+
+def _spell(option: click.Option, value: Any) -> list[str]:
+    flag = option.opts[0]
+    if option.is_flag:
+        return [flag]
+    return [word for one in (value if option.multiple else [value]) for word in (flag, one)]
 
 
 def note_guessed_files(inputs: Sequence[Input], report: Report, *, dry_run: bool) -> None:
@@ -52,6 +50,9 @@ def note_guessed_files(inputs: Sequence[Input], report: Report, *, dry_run: bool
         report.note(f"Would keep {reason} A real run gives the command that buys {them}.")
         return
     paths = [f"./{item.location}" if item.location.startswith("-") else item.location for item in inputs]
-    options = click.get_current_context().meta[_TYPED_OPTIONS]
+    typed = dict(click.get_current_context().meta[_TYPED_OPTIONS])
+    if len(inputs) == 1:
+        typed.pop("mode", None)  # With one file, ``--mode real`` would also upload a long sheet.
+    options = [word for words in typed.values() for word in words]
     report.note(f"Kept {reason} To buy {them}, leave out any that must stay local, and run:")
     report.note(f"  {shlex.join(['parsegate', 'parse', *paths, *options, '--upload-local'])}")
