@@ -20,6 +20,7 @@ LOCAL = replace(LIVE, origin=Origin.LOCAL_PARSER, verifies_pages=True)
 RETRY_ALL = replace(LIVE, retry_all=True)
 LOCAL_ONLY = replace(RETRY_ALL, origin=Origin.LOCAL_PARSER, is_local_only=True)
 SPLIT = replace(LIVE, split=True)
+ENCODED = replace(LIVE, encoding="cp850")
 
 PAID = Job(job_id="first", document_id="document", state=JobState.COMPLETED, provenance=Provenance.REAL, parsed_pages=4)
 RUNNING = Job(job_id="first", document_id="document", state=JobState.PARSING)
@@ -188,6 +189,15 @@ CASES = {
     "deferred, now split": (recorded(DEFERRED), SPLIT, unwritten(DEFERRED), submit(Reason.NEEDS_SPLIT, DEFERRED)),
     "paid result to fetch, now split": (recorded(PAID), SPLIT, unwritten(PAID), collect(PAID)),
     "running, now split": (recorded(RUNNING), SPLIT, unwritten(RUNNING), collect(RUNNING)),
+    "deferred, now an encoding": (
+        recorded(DEFERRED),
+        ENCODED,
+        unwritten(DEFERRED),
+        submit(Reason.OTHER_ENCODING, DEFERRED),
+    ),
+    "running, now an encoding": (recorded(RUNNING), ENCODED, unwritten(RUNNING), collect(RUNNING)),
+    "broken, now an encoding": (recorded(BROKEN), ENCODED, unwritten(BROKEN), collect(BROKEN)),
+    "paid and lost, now an encoding": (recorded(PAID), ENCODED, written(), keep()),
     # The result lacks pages.
     "truncated": (recorded(TRUNCATED), LIVE, written(TRUNCATED), retry(Reason.MISSING_PAGES, TRUNCATED, TRUNCATED)),
     "cancelled, and truncated in a retry since": (
