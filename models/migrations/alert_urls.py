@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from typing import Any
 
 from domain.wire.events import EventType, encode_event
 from models.admin.audit_log import ChangeKind
@@ -36,7 +37,7 @@ def _is_only_a_tenants(shown: str) -> bool:
 
 
 def _hide_in_events() -> None:
-    query = Delivery.select(Delivery.delivery_id, Delivery.body).where(
+    query: Any = Delivery.select(Delivery.delivery_id, Delivery.body).where(
         Delivery.job.is_null(), Delivery.event_type == EventType.ENDPOINT_DISABLED, Delivery.body != ""
     )
     for delivery_id, body in list(query.tuples()):
