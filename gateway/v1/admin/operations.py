@@ -225,7 +225,9 @@ class ModeResource(Resource):
             if clear_exhausted():
                 wake_deferred(now)
         wake_next(now)  # in mock mode, deferred jobs need no budget
-        return SwitchResponse(**dict(self.show()) | {name: count for name, count in counts.items() if count})
+        fields = dict(self.show())
+        fields.update({name: count for name, count in counts.items() if count})
+        return SwitchResponse(**fields)
 
     def _limiter(self, now: datetime) -> RateLimiter:
         events = ServiceEvents(instance_id(now), exchange=self._has_exchange)

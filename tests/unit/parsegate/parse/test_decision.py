@@ -14,7 +14,7 @@ from parsegate.cli.parse.decisions.facts import Facts, Run
 from parsegate.cli.parse.record.manifest import Entry, Origin
 from parsegate.cli.parse.server.records import Job
 
-LIVE = Run(Origin.PROVIDER, local_version=LOCAL_VERSION, is_local_only=False, server_mode=Mode.LOCAL)
+LIVE = Run(Origin.PROVIDER, local_version=LOCAL_VERSION, is_local_only=False, server_mode=Mode.REAL)
 SIMULATED = replace(LIVE, origin=Origin.SIMULATOR, local_version=FIRST_LOCAL_VERSION)
 LOCAL = replace(LIVE, origin=Origin.LOCAL_PARSER, verifies_pages=True)
 RETRY_ALL = replace(LIVE, retry_all=True)
@@ -171,6 +171,12 @@ CASES = {
     "running, now routed": (recorded(RUNNING), replace(LIVE, is_routed=True), unwritten(RUNNING), collect(RUNNING)),
     # There is no result.
     "cancelled": (recorded(CANCELLED), LIVE, unwritten(CANCELLED), retry(Reason.FAILED, CANCELLED)),
+    "cancelled, now with a mode on a local server": (
+        recorded(CANCELLED),
+        replace(LIVE, server_mode=Mode.LOCAL),
+        unwritten(CANCELLED),
+        Decision(Action.SUBMIT, Reason.OTHER_PARSER),
+    ),
     "cancelled, and retried since": (
         recorded(CANCELLED),
         LIVE,
