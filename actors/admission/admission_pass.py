@@ -29,8 +29,9 @@ class Shortage:
     waits_for: str
 
     @classmethod
-    def from_refusal(cls, job: Job, refusal: Refusal) -> Shortage:
-        needed = format_credits_with_unit(job.estimate or 0)
+    def from_refusal(cls, job: Job, refusal: Refusal, amount: Millicredits | None = None) -> Shortage:
+        """`amount` is what the job needs, if that is not its estimate."""
+        needed = format_credits_with_unit(amount or job.estimate or 0)
         if refusal.key.is_private:
             left = f"less than the {needed} that this job needs"
         else:

@@ -299,4 +299,5 @@ def start_next_range(context: Context, snapshot: Snapshot) -> Outcome:
     if outcome.refusal is None:
         continue_with(context, "upload_file", outcome.snapshot)
         return outcome
-    return defer(context, snapshot, Shortage.from_refusal(job, outcome.refusal))
+    # The job's estimate is still that of its last range.
+    return defer(context, snapshot, Shortage.from_refusal(job, outcome.refusal, min_reservation(context, job)))

@@ -7,7 +7,9 @@ from playwright.sync_api import expect
 
 from domain.job.documents import ParsedPage
 from models.admin.tokens import TokenScope
+from tests.browser.day import NOON
 from tests.support.gateway_harness import complete
+from tests.support.money import create_job
 
 
 def log_in_again(visit, page):
@@ -84,6 +86,7 @@ def test_login_leads_back_to_the_search(visit, search):
 
 
 def test_live_update_leads_to_the_login_and_back_to_the_filter(visit):
+    create_job(NOON, tenant="acme.eu")
     page = visit.log_in()
     page.goto(f"{visit.gateway.url}/dashboard/jobs?tenant=acme.eu")
     visit.context.clear_cookies()

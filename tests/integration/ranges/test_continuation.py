@@ -47,6 +47,7 @@ def wait_with_five_of_eight_pages(site):
     daily_budget(site, 5)
     job = run(site, submit(site, 8))
     assert (job["state"], job["waits_for"], job["credits"], job["parsed_pages"]) == ("deferred", "budget", 5, 5)
+    assert "needs 1 credit." in job["message"]
     return job["job_id"]
 
 

@@ -21,7 +21,7 @@ from tests.support import arrange
 from tests.support.database import KINDS, make_submission, state_of
 from tests.support.gateway_harness import Gateway, running_gateway
 
-DETAIL_ONLY_FIELDS = {"history", "queue_position", "expected_start_at"}
+DETAIL_ONLY_FIELDS = {"history", "queue_position", "expected_start_at", "needs_higher_limit"}
 """Fields returned for a single job but not in a list."""
 
 
