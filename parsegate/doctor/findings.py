@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from domain.errors import BadSetting, CredentialRefused, ParsegateError
+from domain.errors import BadSetting, CredentialRefused, ParsegateError, WrongSchema
 from parsegate_client.certificates import certificate_advice
 
 
@@ -26,7 +26,7 @@ def run_check(name: str, check: Callable[[], str], fix: str) -> Finding:
         return Finding(name, True, check())
     except CredentialRefused as error:
         return Finding(name, False, str(error), "set LLAMA_CLOUD_API_KEY to a valid key")
-    except BadSetting as error:
+    except (BadSetting, WrongSchema) as error:  # Their messages say what to do.
         return Finding(name, False, str(error))
     except ParsegateError as error:
         if (advice := certificate_advice(str(error))) is not None:
