@@ -92,6 +92,8 @@ def quote_lines(
     is_free = server.mode.is_local
     with report.progress("Pricing"):
         quotes = {} if is_free else _quote_without_routing(server.client, billable, fields)
+    # The plan has left out every other non-document, so these are of an unknown type, and have no pages to count.
+    quotes = {task: file for task, file in quotes.items() if file["kind"] != NON_DOCUMENT}
     earlier = [price for price in continued if price is not None]
     files, duplicates = distinct_documents(quotes, fields.get("options", {}), reuses_pages=_reuses_pages(sample))
     unpriced = continued.count(None) + (0 if is_free else len(billable) - len(files) - duplicates)
@@ -104,7 +106,8 @@ def quote_lines(
         yield _describe_price(price, list(files.values()), earlier, sample) + not_counted
         if readable := len(encoded.difference(refusals)):
             yield f"The local parser reads {readable:,} of them for free, because {WHY_NOT_UPLOADED}."
-        yield from _kind_lines(files)
+        if long_sheets := sum(file["kind"] == LONG_SHEET for file in files.values()):
+            yield f"The local parser reads {long_sheets:,} of them for free, because {WHY_NOT_BOUGHT}."
         yield from _saving_lines(price, files, fields, sample)
         yield from _budget_forecast(server.client, price, files, fields, sample)
     elif earlier:
@@ -193,14 +196,6 @@ def _is_free_renewal(task: Task, decision: Decision, server: Server) -> bool:
         return False
     is_newer_result = job.is_completed and job.job_id != task.entry.job_id
     return is_newer_result and not job.is_outdated and task.entry.may_be_outdated(server.local_version)
-
-
-def _kind_lines(files: Quotes) -> Iterator[str]:
-    """Say which of the quoted files the server found that it does not upload."""
-    if long_sheets := sum(file["kind"] == LONG_SHEET for file in files.values()):
-        yield f"The local parser reads {long_sheets:,} of them for free, because {WHY_NOT_BOUGHT}."
-    if unknown := sum(file["kind"] == NON_DOCUMENT for file in files.values()):
-        yield f"That includes {count(unknown, 'file')} of an unknown type. Such a file is not uploaded."
 
 
 def _reason_lines(decisions: Mapping[Task, Decision]) -> Iterator[str]:
