@@ -46,3 +46,13 @@ def test_plain_text_keeps_its_signs_on_both_sides(browser, tmp_path):
         page = context.new_page()
         page.goto((tmp_path / "report.html").as_uri())
         expect(page.locator("article .text")).to_have_text([text, text])
+
+
+def test_a_sheet_keeps_its_signs_on_both_sides(browser, tmp_path):
+    (tmp_path / "files.csv").write_text("Path,Size\n__init__.py,1\n")
+    command = [PARSEGATE, "compare", ".", "-o", "report.html", "--simulator"]
+    subprocess.run(command, cwd=tmp_path, env=environment_without_settings(), timeout=120, check=True)
+    with browser.new_context() as context:
+        page = context.new_page()
+        page.goto((tmp_path / "report.html").as_uri())
+        expect(page.locator("article .text")).to_have_text(["Path Size __init__.py 1"] * 2)

@@ -21,7 +21,6 @@ from parsegate.cli.compare.provider import ProviderPage
 from parsegate.cli.compare.survey import SampledPage
 from parsegate.cli.compare.words import Word, read_words
 from parsegate.cli.parse.report.progress import count
-from parsegate_local.file_types.text_kind import has_literal_text
 from parsegate_local.pool import ParserInternalError, ParserPool
 from parsegate_local.writing.plain_text import text_as_markdown
 
@@ -72,9 +71,8 @@ def compare_page(parsers: ParserPool, sampled: SampledPage, provider: ProviderPa
     """Draw a page and compare its results. Both are rendered in the sandbox, because they are untrusted."""
     image = "" if sampled.is_whole_file else _draw(parsers, sampled)
     local_markdown = sampled.local.markdown or text_as_markdown(sampled.local.text)
-    is_literal = has_literal_text(sampled.file.count, sampled.file.input.filename)
     try:
-        rendered = parsers.render_markdown([(local_markdown, False), (provider.markdown, is_literal)], {})
+        rendered = parsers.render_markdown([(local_markdown, False), (provider.markdown, sampled.is_sheet)], {})
     except (DocumentRefused, ParserInternalError):
         rendered = []
     if not rendered or any(is_shortened for _, is_shortened in rendered):

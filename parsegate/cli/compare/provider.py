@@ -136,8 +136,11 @@ def _markdown(entries: Sequence[Mapping[str, Any]], sampled: SampledPage, origin
     if origin == Origin.SIMULATOR:  # It makes them up for pages that have none.
         headers = [header for header in headers if header in sampled.local.text]
         footers = [footer for footer in footers if footer in sampled.local.text]
-    is_text_file = _is_text_file(sampled.file.input)
-    bodies = [_body(page, is_text_file=is_text_file) for page in pages]
+    if sampled.is_sheet:
+        bodies = [page.markdown or page.text for page in pages]
+    else:
+        is_text_file = _is_text_file(sampled.file.input)
+        bodies = [_body(page, is_text_file=is_text_file) for page in pages]
     return "\n\n".join(filter(None, [*headers, *bodies, *footers]))
 
 

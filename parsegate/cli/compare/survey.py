@@ -56,6 +56,11 @@ class SampledPage:
         return self.file.count.kind != "pdf"
 
     @property
+    def is_sheet(self) -> bool:
+        """Whether the provider's Markdown of it has unescaped cells, and so is read literally."""
+        return self.file.count.sheets > 0 or self.file.count.kind == "csv"
+
+    @property
     def paid_pages(self) -> int:
         """How many pages the provider is expected to bill."""
         return self.file.count.pages if self.is_whole_file else 1
