@@ -17,6 +17,7 @@ ROUTES_WITHOUT_NEW_JOB = f"""
     /webhooks/llamaparse/{{job_id}} /api/v1/webhooks/llamaparse /webhook/llamaparse/{{job_id}}
     /v1/local-choices /v1/local-only /v1/local-only/search /v1/quote /v1/documents/{JOB}/quote-retry
     /v1/documents/{JOB}/cancel /v1/documents/{JOB}/cancel-unsent /v1/batches/{{batch_id:uuid}}/cancel
+    /v1/documents/{JOB}/claims/{{claim}}
     /api/v2/parse/{{job_id}}/cancel /api/v1/beta/files /api/v1/beta/files/query /v1/files
     /v1/budget /v1/mode /v1/limits /v1/tokens /v1/drifts/{{drift_id:int(min=1,max=9223372036854775807)}}/explain
     /v1/deliveries/redeliver /v1/deliveries/{{delivery_id:uuid}}/redeliver /v1/endpoints/{{endpoint_id:uuid}}/enable
