@@ -229,8 +229,8 @@ class Settings(BaseModel):
     webhook_secrets_003: Annotated[tuple[SecretStr, ...], BeforeValidator(parse_secrets)] = _setting(
         "LLAMAPARSE_WEBHOOK_SECRET", default=(), secret=True
     )
-    """The signing secret of "003" pipeline webhooks. During rotation, several, comma-separated, newest first. Unset:
-    none.
+    """The signing secret of the webhooks that a [legacy "003" pipeline](reference/003.md) sends. During rotation,
+    several, comma-separated, newest first. Unset: none.
     """
     daily_budget_usd: Annotated[Decimal | None, BeforeValidator(parse_dollars)] = _setting("PARSEGATE_DAILY_BUDGET_USD")
     """The global daily budget in dollars, or `unlimited`. Required in `real` and `hybrid` mode. Unset: none; 10 with
@@ -311,8 +311,9 @@ class Settings(BaseModel):
     """
     stuck_after_seconds: Seconds = _setting("PARSEGATE_STUCK_AFTER_SECONDS", default=7200)
     """How long a job may make no progress at the provider before it is cancelled and sent once more. For a pending job
-    the time restarts whenever an earlier job runs or finishes. A running job gets this much from its start for every
-    100 pages (at least once), or its `processing_control.timeouts` if those allow more.
+    the time restarts whenever an earlier job runs or finishes. Once it runs, a job of up to 100 pages gets this much
+    time, and a longer one gets it for every 100 pages. A job's `processing_control.timeouts` apply instead if they
+    allow more.
     """
     usage_wait_seconds: Seconds = _setting("PARSEGATE_USAGE_WAIT_SECONDS", default=86400)
     """How long a job whose cost the provider has not reported keeps its reservation. Its cost is then assumed (see
@@ -352,8 +353,9 @@ class Settings(BaseModel):
     """
     retention_days: Annotated[int | None, Field(ge=1)] = _setting("PARSEGATE_RETENTION_DAYS")
     """Days to keep a document after its last job ends. Its file, result and webhook payloads are then deleted, at the
-    provider too. Files uploaded through the LlamaCloud API, batch and service events, and the failure records of
-    callback endpoints (kept for at least 30 days) expire by their own age. Unset: none: kept indefinitely.
+    provider too. Files uploaded through the LlamaCloud API, and batch and service events, are deleted so many days
+    after they were made. So are the failure records of callback endpoints, but not before 30 days. Unset: none: kept
+    indefinitely.
     """
     start_wait_seconds: Annotated[int, Field(ge=0)] = _setting("PARSEGATE_START_WAIT_SECONDS", default=60)
     """How long a starting process waits for the database and RabbitMQ before it exits."""

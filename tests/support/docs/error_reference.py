@@ -83,6 +83,7 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
 """Advice for reasons that need other advice than their error class's."""
 
 DESCRIPTIONS: Final[Mapping[str, str]] = {
+    "UNSUPPORTED_FILE_TYPE": errors.PERMANENT_FAILURES["UNSUPPORTED_FILE_TYPE"],
     "bad_parameter": "A query parameter is invalid or repeated. The response names it.",
     "file_missing": "The form has no part named 'file', or that part holds a file's name or a file encoded as text.",
     "foreign_form": "The dashboard form belongs to another session.",

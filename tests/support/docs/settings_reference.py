@@ -17,8 +17,9 @@ Parsegate reads settings from the environment and from a `.env` file in the work
 environment wins. Of a setting's two names, the first wins. An empty value counts as unset. To read a value from a file,
 add `_FILE` to the setting's name.
 
-The environment can always turn off the uploads that `.env` turns on, with an empty API key or with local mode under
-either name. A command then chooses local mode. A server refuses to start, unless `PARSEGATE_MODE=local` is set.
+Suppose that `.env` has an API key, and the environment has an empty one, or `SERVICE_MODE=mock`. The environment then
+wins, so that nothing is uploaded by surprise: a command uses local mode, and a server refuses to start. To run a server
+in local mode, set `PARSEGATE_MODE=local`.
 
 An invalid setting or an unreadable `.env` stops every command with an error. A command that can upload also stops on a
 name that resembles a safeguard, such as `PARSEGATE_MOD=local` or `PARSEGATE_BUDGET=5`. `parsegate doctor` prints the
@@ -28,23 +29,25 @@ effective settings, with secrets masked, and reports every unknown name.
 AFTER: Final = """
 ## One key, one ledger
 
-Each data directory has its own budgets and paid pages. So a directory that Parsegate made
-by default stops before it first uses an API key that another one has used. Set `PARSEGATE_DATA_DIR` to that other
+Each data directory has its own budgets and paid pages. Without `PARSEGATE_DATA_DIR`, Parsegate makes a new one in each
+working directory. So a command stops with an error if it would use an API key in such a directory for the first time,
+and another directory has already used that key. Set `PARSEGATE_DATA_DIR` to that other
 directory to share its ledger, or to this one for a ledger of its own. Trials, local runs and `PARSEGATE_DATABASE_URL`
 are exempt. Sharing only the database would pay again, because the results are in the store.
 
 The directories are listed, without any key, in `~/.local/state/parsegate/data-directories`, or under `XDG_STATE_HOME`.
-After you rename a project's folder, its directory counts again only once it has run with the key.
-Each has a `.gitignore`, because it holds secrets and documents.
+If you move a data directory, this check does not know its new place until you have used the key there. Each data
+directory has a `.gitignore`, because it holds secrets and documents.
 
 ## Local files in other data directories
 
 `parse` and `submit` add the SHA-256 of each file that you keep local, by choice or with the tag `local-only`, to
-`local-files` beside that list. They do so only on their data directory's server, with its admin token, and never in a
-dry run. Nothing removes a hash. If the list cannot be written, the choice holds only in its data directory.
+`local-files` beside that list. They do so only if they use the server of their own data directory, with that
+directory's `admin-token`. A dry run adds nothing. Nothing removes a hash. If the list cannot be written, the choice
+holds only in its data directory.
 
-On any server, `parse`, `submit` and `compare` record a [choice of local mode](guides/without-a-key.md#local-mode-is-remembered)
-for their inputs that are on the list. On their data directory's server, `jobs retry` and `jobs redo` do that for the
+On any server, `parse`, `submit` and `compare` record a [choice](guides/without-a-key.md#local-mode-is-remembered) of
+local mode for their listed inputs. On their data directory's server, `jobs retry` and `jobs redo` do that for the
 whole list. So such a file is uploaded only if you ask for that, or if the server already has a whole paid result of it.
 
 ## The home directory
