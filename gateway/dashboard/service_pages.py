@@ -31,7 +31,7 @@ from gateway.http.loose_fields import query_fields
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.resource import requires
-from gateway.v1.admin.dead_letters import REPLAY_IS_UNCHANGED, DeadLetterService
+from gateway.v1.admin.dead_letters import LIMIT, REPLAY_IS_UNCHANGED, DeadLetterService
 from gateway.v1.admin.limits import LimitsResource
 from gateway.v1.admin.operations import ModeResource, check_mode
 from gateway.webhooks.rejections import RejectionLog
@@ -48,7 +48,6 @@ from models.tables import Job
 
 MAX_WAITING: Final = 50
 MAX_FALLBACKS: Final = 20
-MAX_LETTERS: Final = 100
 MAX_REJECTED: Final = 100
 MODES: Final[Mapping[Mode, str]] = {
     Mode.REAL: "Documents go to LlamaParse, and wait if it is unavailable.",
@@ -155,15 +154,17 @@ class DeadLettersPage(Page):
 
     @requires(TokenScope.ADMIN)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """List dead letters with the cost of replaying each."""
+        """List dead letters with the cost of replaying each. Their order varies, so the list has no pages."""
+        limit = LIMIT.parse(req)
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-            listing = self._dead_letters.list(MAX_LETTERS)
+            listing = self._dead_letters.list(limit)
             return {
                 "letters": [letter.to_json() for letter in listing.items],
                 "times": {letter.id: formatter.time(letter.at) for letter in listing.items if letter.at is not None},
                 "headings": {letter.id: _split_reason(letter.reason) for letter in listing.items},
                 "total": sum(listing.counts.values()),
+                "higher_limit": LIMIT.maximum if limit < LIMIT.maximum else None,
                 "has_broker": self._has_exchange,
             }
 

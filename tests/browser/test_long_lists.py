@@ -5,12 +5,15 @@ from datetime import timedelta
 import pytest
 from playwright.sync_api import expect
 
+from domain.job.local_switch import TAKEN_BY_LOCAL_MODE
+from domain.wire.messages import QUEUES
 from models.admin.rejected_webhooks import Rejection, record_rejections
 from models.db.database import transaction
 from models.jobs.records import postpone
 from models.outbox import endpoints
-from models.tables import Job
+from models.tables import History, Job
 from tests.browser.day import NOON, budgets, complete_job, failed_job, spend
+from tests.browser.test_budgets import PAID
 from tests.support.browser_cases import BOTH_WAYS
 from tests.support.money import create_job
 
@@ -104,3 +107,27 @@ def test_a_failures_advice_is_shown_whole(visit, capture, address):
     assert note.evaluate("note => note.scrollWidth <= note.clientWidth && note.scrollHeight <= note.clientHeight")
     assert note.bounding_box()["width"] > 200
     capture(page, "advice")
+
+
+def test_dead_letters_lead_to_those_that_they_leave_out(visit, dead_queues):
+    for number in range(102):
+        dead_queues.add_dead_letter(next(iter(QUEUES)), b"not JSON %d" % number, "unreadable")
+    page = open_page(visit, "dead-letters")
+    expect(page.locator(".letters li")).to_have_count(100)
+    page.get_by_role("link", name="Show more").click()
+    expect(page.locator(".letters li")).to_have_count(102)
+    expect(page.get_by_role("link", name="Show more")).to_have_count(0)
+
+
+@pytest.mark.parametrize("gateway", [PAID], indirect=True)
+def test_status_leads_to_every_job_that_a_switch_took(visit):
+    for number in range(22):
+        job = create_job(NOON, filename=f"taken-{number}.pdf")
+        complete_job(job, NOON, local=1)
+        History.create(job_id=job.job_id, after="completed", initiator="-", why="", code=TAKEN_BY_LOCAL_MODE, at=NOON)
+    Job.update(provenance="mock", in_local_mode=True).execute()
+    page = open_page(visit, "service")
+    assert [len(names) for names in read_both_pages(page, "#taken", ".file")] == [20, 2]
+    page.get_by_role("link", name="Next local results").click()
+    expect(page.locator("#taken .file")).to_have_count(2)
+    expect(page.locator("#taken button")).to_have_text("Parse 22 documents with LlamaParse")
