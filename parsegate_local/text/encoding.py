@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from dataclasses import dataclass
 from typing import Final
 
 import chardet
@@ -38,6 +39,8 @@ _CANDIDATES: Final = (
 With the Western code page of DOS, it misreads four times as many files in Windows-1252. ISO-8859-2 would take short
 tables from Windows-1250.
 """
+_LOOKALIKES: Final = ("cp850", "cp852", "mac_roman", "iso8859_2", "iso8859_15", "iso8859_16")
+"""Never the guess, but a reason for doubt: their texts have so few other bytes that chardet is sure of a candidate."""
 _CONTROLS: Final = bytes([*range(0x09), *range(0x0E, 0x20)])
 """chardet takes a file for binary if it has a few of these, as a log with colours or padding does."""
 _NOT_SHARED: Final = re.compile(r"[^\x00-\x7f‘’“”–—…•\xa0]")
@@ -49,17 +52,26 @@ _WIDE: Final = ("utf-16", "utf-32")
 _NON_ASCII_CHARACTER: Final = re.compile(r"[^\x00-\x7f]")
 
 
-_assumed: ContextVar[str | None] = ContextVar("assumed_encoding", default=None)
+@dataclass
+class Assumption:
+    """The charset that replaces a guess, and whether any text has needed one."""
+
+    encoding: str | None
+    is_needed: bool = False
+
+
+_assumption: ContextVar[Assumption | None] = ContextVar("assumed_encoding", default=None)
 
 
 @contextmanager
-def assume_encoding(encoding: str | None) -> Iterator[None]:
+def assume_encoding(encoding: str | None) -> Iterator[Assumption]:
     """Within the block, use this charset for any text whose encoding would be guessed, such as a part of an e-mail."""
-    token = _assumed.set(encoding)
+    assumption = Assumption(encoding)
+    token = _assumption.set(assumption)
     try:
-        yield
+        yield assumption
     finally:
-        _assumed.reset(token)
+        _assumption.reset(token)
 
 
 def decode_text(raw: bytes, *stated: str | None) -> str:
@@ -72,8 +84,10 @@ def decode_text(raw: bytes, *stated: str | None) -> str:
         DocumentRefused: the content is not text.
     """
     text = decode_without_guess(raw, *stated)
-    if text is None and (assumed := _assumed.get()):
-        text = decode_without_guess(raw, assumed)
+    if text is None and (assumption := _assumption.get()):
+        assumption.is_needed = True
+        if assumption.encoding:
+            text = decode_without_guess(raw, assumption.encoding)
     return _decode_by_guess(raw) if text is None else text
 
 
@@ -168,12 +182,12 @@ def _decode_by_guess(raw: bytes) -> str:
     if not has_few_controls(raw):
         raise _not_text_error()
     printable = raw.translate(None, _CONTROLS)
-    guess = chardet.detect(printable, max_bytes=len(raw), include_encodings=_CANDIDATES, compat_names=False)
+    guess = _detect(printable, _CANDIDATES)
     encoding = codec_name(guess["encoding"])
     if encoding is None:
         raise _not_text_error()
     text = raw.decode(encoding, errors="replace")
-    if not _is_sure(guess, printable, text):
+    if not _is_sure(guess, printable, printable.decode(encoding, errors="replace")):
         note_caveat(
             Caveat.GUESSED_ENCODING,
             f"The text's encoding is uncertain, and was assumed to be {_display_name(encoding)}. "
@@ -189,12 +203,19 @@ def _is_sure(guess: chardet.DetectionDict, raw: bytes, text: str) -> bool:
     """Whether a guess needs no warning.
 
     ASCII reads the same in every candidate. So a confidence that comes from English, or from a long start without
-    accents, says nothing about a foreign name further on.
+    accents, says nothing about a foreign name further on. Nor is it sure if one of `_LOOKALIKES` reads better.
     """
     if guess["confidence"] < MIN_CONFIDENCE:
         return False
     rests_on_ascii = guess["language"] == "en" or raw[:SCORED_BYTES].isascii()
-    return not rests_on_ascii or _NOT_SHARED.search(text) is None
+    if rests_on_ascii and _NOT_SHARED.search(text):
+        return False
+    rival = codec_name(_detect(raw, _CANDIDATES + _LOOKALIKES)["encoding"])
+    return rival is not None and raw.decode(rival, errors="replace") == text
+
+
+def _detect(raw: bytes, candidates: tuple[str, ...]) -> chardet.DetectionDict:
+    return chardet.detect(raw, max_bytes=len(raw), include_encodings=candidates, compat_names=False)
 
 
 def _try_decode(raw: bytes, encoding: str) -> str | None:

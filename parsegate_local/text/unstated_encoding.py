@@ -1,4 +1,4 @@
-"""Finds the files whose result depends on a guess of their encoding, without parsing them."""
+"""Finds the files whose result depends on a guess of their encoding."""
 
 from __future__ import annotations
 
@@ -6,21 +6,21 @@ from typing import BinaryIO
 
 from parsegate_local.file_types.file_kind import MAX_TEXT_BYTES, file_kind
 from parsegate_local.file_types.text_kind import text_kind
-from parsegate_local.text.encoding import declared_encoding, decode_without_guess, source_encoding
+from parsegate_local.text.encoding import assume_encoding, declared_encoding, decode_without_guess, source_encoding
+from parsegate_local.text.mail import read_mail
 
 
 def detect_unstated_encoding(content: BinaryIO, filename: str) -> bool:
-    """Whether a file is text that is not Unicode, and declares no charset that fits it. Raises as `text_kind` does."""
+    """Whether a file is text that is not Unicode, and declares no charset that fits it. Raises `DocumentRefused`."""
     kind = text_kind(content, filename, file_kind(content, filename))
-    if kind not in {"text", "csv", "markdown", "html", "xml_workbook", "mail"}:
+    if kind == "mail":  # Each part and header has its own charset, and may be in base64.
+        with assume_encoding("cp1252") as assumption:
+            read_mail(content, filename)
+        return assumption.is_needed
+    if kind not in {"text", "csv", "markdown", "html", "xml_workbook"}:
         return False
     content.seek(0)
     raw = content.read(MAX_TEXT_BYTES)
-    if kind == "mail":
-        lower = raw.lower()
-        has_charset_for_each_part = lower.count(b"charset=") >= max(1, lower.count(b"content-type: text/"))
-        if has_charset_for_each_part:
-            return False
     declared = None
     if kind == "text":
         declared = source_encoding(raw)

@@ -200,3 +200,31 @@ def test_one_damaged_character_does_not_overrule_the_stated_charset():
 
 def test_encoding_that_is_no_candidate_gets_a_warning():
     assert len(parse("Καλημέρα σας, το αρχείο δεν βρέθηκε στον φάκελο".encode("cp737")).warnings) == 1
+
+
+ITALIAN = (
+    "Impossibile aprire il file perché non è stato specificato il nome della directory. Controllare che il file sia "
+    "presente e che non sia già in uso da parte di un altro utente. Se la configurazione del pacchetto non contiene "
+    "una versione valida, il programma mostra questo messaggio di errore e termina senza modificare le impostazioni."
+)
+SLOVENE = (
+    "Datoteke ni mogoče odpreti, ker je že v uporabi. Preverite, ali imate dovoljenje za pisanje v podano mapo, in "
+    "poskusite še enkrat. Napaka pri branju podatkov iz datoteke ni bila odpravljena, zato nastavitev programa ni "
+    "bilo mogoče shraniti. Vrednost, ki ste jo podali za ime predmeta, je neveljavna ali pa ni na voljo na sistemu."
+)
+SPANISH = (
+    "No se puede abrir el archivo de configuración porque el directorio no existe. El precio de la licencia para "
+    "este año es de 25 € por cada usuario del sistema."
+)
+
+
+@pytest.mark.parametrize(
+    ("text", "windows", "other"),
+    [(ITALIAN, "cp1252", "cp850"), (SLOVENE, "cp1250", "iso8859_2"), (SPANISH, "cp1252", "iso8859_15")],
+    ids=["DOS", "Latin-2", "Latin-9"],
+)
+def test_a_code_page_that_differs_from_that_of_windows_in_few_letters_is_not_misread_silently(text, windows, other):
+    parsed = parse(text.encode(other))
+    assert parsed.text == text or parsed.warnings
+    parsed = parse(text.encode(windows))
+    assert (parsed.text, parsed.warnings) == (text, ())
