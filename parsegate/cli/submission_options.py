@@ -89,7 +89,7 @@ exclude_option: Final = click.option(
 encoding_option: Final = click.option(
     "--encoding",
     type=Encoding(),
-    help="The charset of text files that state none and are not UTF-8, such as windows-1252. Default: a guess.",
+    help="The local parser's charset for text that states none and is not UTF-8, such as windows-1252.",
 )
 _OPTIONS: Final = (
     click.option("--tier", type=Choice(list(TIERS)), help="The LlamaParse tier."),

@@ -1,7 +1,11 @@
 """``--encoding`` renews the text files that were guessed, and nothing else. It never buys a page again."""
 
 import json
+from base64 import b64encode
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from threading import Thread
 
 import pytest
 
@@ -155,3 +159,55 @@ def test_submit_states_it(site):
 def test_an_unknown_name_is_refused_before_anything_is_sent(site, command, name):
     outcome = site.run(command, "in/dos.csv", "--encoding", name)
     assert (outcome.status, "--encoding" in outcome.output, site.jobs()) == (2, True, [])
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        b"Content-Transfer-Encoding: base64\n\n" + b64encode(NAMES.encode("cp850")),
+        b"Content-Transfer-Encoding: quoted-printable\n\nJ=94rg M=81ller",
+        b"Subject: J\x94rg M\x81ller\nContent-Type: text/plain; charset=us-ascii\n\nHello",
+    ],
+    ids=["base64", "quoted-printable", "subject"],
+)
+def test_it_renews_a_mail_whose_text_states_no_charset(site, source):
+    headers = f"From: a@example.org\nTo: b@example.org\nMessage-ID: <{Path.cwd().name}@example.org>\n".encode()
+    Path("in/dos.csv").unlink()
+    Path("in/page.html").unlink()
+    Path("in/old.eml").write_bytes(headers + source)
+    Path("in/new.eml").write_bytes(headers + b"Content-Transfer-Encoding: base64\n\n" + b64encode(NAMES.encode()))
+    parse(site, *LOCAL)
+    assert NAMES not in result("old.md")
+
+    assert parse(site, *LOCAL, *DOS) == ["old.eml"]
+    assert NAMES in result("old.md")
+
+
+@pytest.mark.parametrize("flags", [LOCAL, ()], ids=str)
+def test_it_renews_the_local_result_of_a_url_and_keeps_a_paid_one(site, flags, monkeypatch):
+    monkeypatch.setattr(SimpleHTTPRequestHandler, "log_message", lambda *_: None)
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory="in")) as server:
+        Thread(target=server.serve_forever).start()
+        arguments = ("parse", f"http://127.0.0.1:{server.server_port}/dos.csv", "-o", "out", *flags)
+        try:
+            assert site.run(*arguments).status == 0
+            before, billed = result(), site.billed()
+            Job.update(work_key=None).execute()
+            assert site.run(*arguments, *DOS).status == 0
+        finally:
+            server.shutdown()
+    assert (NAMES in result(), result() == before, site.billed()) == (flags == LOCAL, flags != LOCAL, billed)
+
+
+def test_a_run_says_that_a_paid_result_ignores_it_and_its_advice_is_free(site):
+    arguments = ("parse", "in", "-o", "out", *DOS)
+    for _ in ("bought", "unchanged"):
+        assert "--encoding does not apply to 1 result" in site.run(*arguments).output
+    before = site.billed()
+
+    outcome = site.run("parse", "in/dos.csv", "-o", "new", *DOS, *LOCAL)
+    assert (NAMES in result(folder="new"), "does not apply" in outcome.output, site.billed()) == (True, False, before)
+
+
+def test_a_routed_run_does_not_say_that_it_was_ignored(site):
+    assert "does not apply" not in site.run("parse", "in", "-o", "out", *DOS, *ROUTED).output

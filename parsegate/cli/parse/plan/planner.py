@@ -176,6 +176,8 @@ class Planner:
                 has_mode_real=self._fields.get("mode") == Mode.REAL,
                 encoding=encoding if item in without_encoding else None,
             )
+            if task.encoding and not item.is_url:
+                self._report.needs_encoding(item.shown)
             origin = Origin.LOCAL_PARSER if task.stays_local else self._server.origin
             if not _is_current(entry, fingerprints, origin):
                 self._start_over(task, origin)

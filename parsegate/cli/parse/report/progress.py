@@ -100,6 +100,7 @@ class Report:
         self._local_only: set[str] = set()
         self._chosen_local: set[str] = set()
         self._guessed_local: set[str] = set()
+        self._needing_encoding: set[str] = set()
         self._bar: Progress | None = None
 
     @property
@@ -198,6 +199,10 @@ class Report:
         """Note an input that stays local by a guess. The summary leaves it to `note_guessed_files`."""
         self._guessed_local.add(name)
 
+    def needs_encoding(self, name: str) -> None:
+        """Note a file that ``--encoding`` is for, so that the summary can say if it was not used."""
+        self._needing_encoding.add(name)
+
     def note_kept_local(self, *, is_local_run: bool, planned: int = 0) -> None:
         """Say how many inputs have stayed local by choice, and how to buy them. A dry run adds those it `planned`."""
         number = self._counts["kept_local"] + planned
@@ -255,6 +260,11 @@ class Report:
                 f"To get the rest of {count(self._counts['truncated'], 'truncated result')}, run this again when there "
                 f"is budget ({raise_it}). Only the missing pages are billed."
             )
+        if self._counts["encoding_unused"]:
+            self.note(
+                f"--encoding does not apply to {count(self._counts['encoding_unused'], 'result')} from LlamaParse. "
+                "If letters or signs are wrong, parse such files with --mode local into another output folder."
+            )
         for kind, reason in _WHY_LOCAL.items():
             if self._counts[kind]:
                 self.note(f"The local parser made {count(self._counts[kind], 'result')}, because {reason}")
@@ -287,6 +297,8 @@ class Report:
         if TRUNCATED_SOURCE_WARNING not in warnings:
             self._counts["truncated"] += bool(entry.remaining_pages)
         is_routed_locally = entry.is_all_local and entry.origin != Origin.LOCAL_PARSER
+        is_from_provider = not entry.is_all_local and entry.origin != Origin.LOCAL_PARSER
+        self._counts["encoding_unused"] += is_from_provider and name in self._needing_encoding
         if entry.local_kind is not None:
             self._counts[entry.local_kind] += 1
         elif self._is_kept_local(name, entry):
