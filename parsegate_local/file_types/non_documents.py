@@ -5,6 +5,7 @@ It reads a bounded amount and opens no archive itself, so it is safe outside the
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import BinaryIO, Final
 
@@ -17,8 +18,8 @@ _JSON_SUFFIX: Final = ".json"
 _KEY_SUFFIX: Final = ".key"
 """Keynote's extension, and that of many keys. A presentation is a ZIP archive."""
 _RTF_MAGIC: Final = b"{\\rtf"
-_ARCHIVE_SUFFIXES: Final = frozenset({".7z", ".cab", ".cpio", ".dmg", ".gz", ".img", ".iso", ".rar", ".tar"})
-"""Such a file can have a PDF near its start, which would pass for the file's own type."""
+_ARCHIVE_MAGIC: Final = re.compile(rb".{257}ustar[ \0]|\x1f\x8b|7z\xbc\xaf|Rar!\x1a|MSCF\0|07070[127]", re.S)
+"""TAR, gzip, 7z, RAR, CAB and cpio. An archive can have a PDF near its start, which would pass for its own type."""
 _NUMBERED_TYPES: Final = {".123": (b"\0\0\x02\0", b"\0\0\x1a\0"), ".602": (b"@CT ",)}
 """How the files of Lotus 1-2-3 and T602 start. The provider reads them, but their extensions alone say too little."""
 
@@ -49,19 +50,16 @@ def detect_unknown_type(content: BinaryIO, filename: str, detect_extension: Call
     """
     if has_document_extension(filename):
         return False
-    suffix = file_suffix(filename)
     content.seek(0)
     head = content.read(HEAD_BYTES)
-    if head.startswith((_RTF_MAGIC, *_NUMBERED_TYPES.get(suffix, ()))):
+    if head.startswith((_RTF_MAGIC, *_NUMBERED_TYPES.get(file_suffix(filename), ()))):
         return False
     if head.startswith(ZIP_MAGIC):
         return detect_extension() is None
     kind = file_kind(content, filename)
     if kind == "old_office":
         return detect_extension() is None
-    if kind == "pdf" and suffix in _ARCHIVE_SUFFIXES:
-        return not head.startswith(b"%PDF-")
-    return kind == "unknown"
+    return kind == "unknown" or _ARCHIVE_MAGIC.match(head) is not None
 
 
 def has_json_name(filename: str) -> bool:

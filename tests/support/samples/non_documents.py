@@ -35,6 +35,7 @@ def unknown_types():
         "dump.sql.gz": gzip.compress(SETTINGS, mtime=0),
         "project.zip": archive({".env": SETTINGS, "report.pdf": b"%PDF-1.7"}),
         "project.tar": _tar({"report.pdf": b"%PDF-1.7", ".env": SETTINGS}),
+        "home.bak": _tar({"letter.pdf": b"%PDF-1.7", ".env": SETTINGS}),
         "backup.123": bytes(range(256)),
         "setup.msi": b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1" + bytes(2000),
     }
