@@ -2,9 +2,11 @@
 
 import json
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from domain.ratelimit.parser_bulkhead import ParserBulkhead, ParsersBusy
 from tests.integration.local_mode.installation import CREDITS, KEYLESS, LIVE, PAGE_CREDITS, sha256_of, write
 from tests.support.samples.non_documents import NON_DOCUMENTS, POINTER, SETTINGS, keynote, unknown_types
 from tests.support.samples.office import docx
@@ -209,3 +211,16 @@ def test_exclude_ignores_case_and_a_list_stops_the_run(site, command):
 
     site.command(*command, "--exclude", "hr", "--exclude", "legal")
     assert (site.bill, set(site.uploads)) == (CREDITS, {content})
+
+
+def test_a_document_without_an_extension_waits_for_a_busy_parser_before_its_upload(site, monkeypatch):
+    content = write("contract")
+    job_id = site.submit("contract")
+    site.advance_jobs(1)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(ParserBulkhead, "permit", Mock(side_effect=ParsersBusy(retry_after_s=1)))
+        site.advance_jobs(1)
+
+    assert (site.job(job_id)["state"], site.job(job_id)["message"]) == ("reserved", str(ParsersBusy(1)))
+    site.assert_bought(content)
