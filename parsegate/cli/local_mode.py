@@ -12,6 +12,7 @@ import click
 from domain.config.sources import TOKEN_FILE
 from domain.errors import BadSetting
 from domain.job.known_files import KnownFiles
+from domain.job.local_switch import PROVIDER_MODES
 from domain.settings import Mode, Settings
 from parsegate.cli.connection import call, uses_server_of_data_dir
 from parsegate.runtime.data_folder import read_line
@@ -22,6 +23,7 @@ MAX_LOOKUP_VALUES: Final = 1000
 """The server's limit for one request."""
 _SEARCH: Final = "/v1/local-only/search"
 STAYS_LOCAL: Final = "This command's settings choose local mode, so this is local, although the server is not."
+OVERTAKEN: Final = "The server was switched to local mode after this command began, so it uploads nothing more."
 
 upload_local_option: Final = click.option(
     "--upload-local",
@@ -67,6 +69,7 @@ class CommandMode:
         is_local_by_choice: the flag, the command's setting or the server chose local mode.
         overrides_server: only the command's setting makes it local.
         has_upload_flag: ``--upload-local``.
+        obeys_switch: it asked for the provider before any switch to local mode, so such a switch stops its uploads.
     """
 
     given: Mode | None = None
@@ -74,6 +77,7 @@ class CommandMode:
     is_local_by_choice: bool = False
     overrides_server: bool = False
     has_upload_flag: bool = False
+    obeys_switch: bool = False
 
     @classmethod
     def of(
@@ -95,7 +99,12 @@ class CommandMode:
             is_local_by_choice=is_choice,
             overrides_server=given is None and is_local and not is_server_local,
             has_upload_flag=upload_local,
+            obeys_switch=given in PROVIDER_MODES and not is_server_local,
         )
+
+    def is_overtaken(self, client: Client) -> bool:
+        """Whether a switch to local mode has stopped the command. The server would take its next request as new."""
+        return self.obeys_switch and bool(read_status(client)["is_local_by_choice"])
 
     @property
     def uploads_local(self) -> bool:

@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from domain.errors import ParsegateError, ProviderRejected, RequestRejected
+from domain.errors import ParsegateError, ProviderRejected, RequestConflict, RequestRejected
 from domain.job.states import JobState
 from domain.settings import Mode
 from parsegate.cli.budget_time import format_budget_time
@@ -20,7 +20,7 @@ from parsegate.cli.commands.submissions import FileSubmission, plan_submissions,
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import mode_name, pluralize, sentence
-from parsegate.cli.local_mode import upload_local_option
+from parsegate.cli.local_mode import OVERTAKEN, CommandMode, upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate.cli.submission_options import check_document_id, form_fields, submission_options
 from parsegate_client import APIError, AuthenticationError, Client
@@ -72,11 +72,13 @@ def submit(
     warn_of_keys([str(path) for path in files])
     with connect(timeout_s=UPLOAD_TIMEOUT_S) as client:
         given = None if mode is None else Mode(mode)
-        submissions = plan_submissions(client, files, fields, given, upload_local=upload_local, dry_run=dry_run)
+        command_mode, submissions = plan_submissions(
+            client, files, fields, given, upload_local=upload_local, dry_run=dry_run
+        )
         if dry_run:
             quote_submissions(submissions, as_json)
             return
-        jobs, failure = _submit_all(client, submissions)
+        jobs, failure = _submit_all(client, submissions, command_mode)
         if wait and failure is None:
             from parsegate.cli.watch import watch_jobs
 
@@ -96,13 +98,15 @@ def submit(
 
 
 def _submit_all(
-    client: Client, submissions: Sequence[FileSubmission]
+    client: Client, submissions: Sequence[FileSubmission], mode: CommandMode
 ) -> tuple[list[dict[str, Any]], BaseException | None]:
     """Submit files in order until one fails. Return the jobs created and the error, if any."""
     jobs: list[dict[str, Any]] = []
-    for path, fields in submissions:
+    for submission in submissions:
         try:
-            jobs.append(_submit(client, path, fields))
+            if not submission.stays_local and mode.is_overtaken(client):
+                return jobs, RequestConflict(OVERTAKEN, reason="stays_local")
+            jobs.append(_submit(client, submission.path, submission.fields))
         except (ParsegateError, ClientError, KeyboardInterrupt) as error:
             return jobs, error
     return jobs, None

@@ -53,8 +53,8 @@ def plan_submissions(
     *,
     upload_local: bool,
     dry_run: bool,
-) -> list[FileSubmission]:
-    """Ask the server about the files, and say on standard error which of them stay local.
+) -> tuple[CommandMode, list[FileSubmission]]:
+    """Ask the server about its mode and the files, and say on standard error which of them stay local.
 
     Raises:
         BadSetting: the server is too old, or `upload_local` could have no effect.
@@ -73,7 +73,7 @@ def plan_submissions(
     if (has_tag or mode.is_local_by_choice) and not dry_run and is_users_installation(settings):
         add_local_files(hashes)
     if has_tag:
-        return [FileSubmission(path, shared) for path in files]
+        return mode, [FileSubmission(path, shared) for path in files]
     known = find_known_files(client, sorted(set(hashes)), user_id=fields.get("user_id"), dry_run=dry_run)
     if mode.is_local_by_choice and not dry_run:
         # A repeated --document-id gets no new job, which would have recorded the choice.
@@ -83,7 +83,7 @@ def plan_submissions(
     if billable and not mode.is_local and uses_server_of_data_dir(settings):
         price = partial(_price, client, billable, shared)
         keep_to_own_budget(client, settings, price, partial(click.echo, err=True), dry_run=dry_run)
-    return submissions
+    return mode, submissions
 
 
 def _price(

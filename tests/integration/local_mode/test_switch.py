@@ -5,6 +5,7 @@ import pytest
 
 from domain.job.states import JobState
 from models.tables import Job
+from parsegate.cli.parse.jobs import runner
 from tests.integration.local_mode import ways_in
 from tests.integration.local_mode.installation import CREDITS, LIVE, LOCAL, PAGE_CREDITS, is_paid, write
 
@@ -98,6 +99,28 @@ def test_a_repeated_parse_with_mode_real_buys_its_cancelled_file(any_site, first
     site.parse("--mode", "real")
 
     assert (site.bill, site.uploads, is_paid("out/a.md")) == (2 * CREDITS, [content], True)
+
+
+@pytest.mark.parametrize("command", [("parse", "-o", "out"), ("submit",)], ids=["parse", "submit"])
+def test_the_switch_stops_a_running_command_until_that_is_repeated(site, monkeypatch, command):
+    contents = [write(name) for name in ("a.pdf", "b.pdf")]
+    arguments = (*command, "a.pdf", "b.pdf", "--mode", "real")
+    send = httpx.Client.send
+
+    def switch_after_submission(client, request, **named):
+        response = send(client, request, **named)
+        if (request.method, request.url.path) == ("POST", "/v1/documents"):
+            monkeypatch.setattr(httpx.Client, "send", send)
+            site.set_mode("mock")
+        return response
+
+    monkeypatch.setattr(runner, "THREADS", 1)
+    monkeypatch.setattr(httpx.Client, "send", switch_after_submission)
+    site.command(*arguments, status=1)
+    site.assert_nothing_was_sent()
+
+    site.command(*arguments)
+    site.assert_bought(*contents)
 
 
 def test_the_setting_is_no_switch(site):

@@ -19,6 +19,7 @@ from domain.job.local_switch import PROVIDER_MODES
 from domain.job.states import FROM_LOCAL_PARSER
 from domain.result.page_warnings import OCR_WARNING
 from domain.settings import Mode
+from parsegate.cli.local_mode import OVERTAKEN
 from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
 from parsegate.cli.parse.decisions.decision import decide, decide_for_earlier_job, is_redo, needs_another_key
 from parsegate.cli.parse.decisions.facts import Facts, Run
@@ -189,6 +190,9 @@ class Jobs:
     def _carry_out(self, task: Task, decision: Decision) -> Job:
         if decision.result is not None:
             self._record(task, decision.result)
+        creates_job = decision.action in {Action.SUBMIT, Action.RETRY}
+        if creates_job and not task.stays_local and self._server.mode.is_overtaken(self._server.client):
+            raise FileFailed(OVERTAKEN) if decision.result is None else Unchanged(OVERTAKEN)
         match decision.action:
             case Action.SUBMIT:
                 return self._submit(task, decision)
