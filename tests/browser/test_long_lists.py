@@ -13,11 +13,11 @@ from models.jobs.records import postpone
 from models.outbox import endpoints
 from models.tables import History, Job
 from tests.browser.day import NOON, budgets, complete_job, failed_job, spend
-from tests.browser.test_budgets import PAID
 from tests.support.browser_cases import BOTH_WAYS
 from tests.support.money import create_job
 
 pytestmark = pytest.mark.usefixtures("empty")
+PAID = {"LLAMA_CLOUD_API_KEY": "llx-test", "LLAMA_CLOUD_BASE_URL": "http://127.0.0.1:9"}
 
 
 def open_page(visit, address):
