@@ -17,14 +17,12 @@ from domain.job.documents import PageCount
 from parsegate_local.estimates.layout import Layout, slide_count
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
 from parsegate_local.office.binary.slide_records import read_record, record_starts
-from parsegate_local.office.binary.word_text import table_name, text_pieces
+from parsegate_local.office.binary.word_text import count_page_starts, table_name, text_pieces
 
 _PAGE_COUNT_PROPERTY: Final = 14
 _SLIDE_RECORD: Final = 1006
 _WORD_97: Final = 0xC0
 _ENCRYPTED: Final = 0x0100
-_PAGE_BREAK_BEFORE: Final = b"\x07\x24\x01"
-_FORMAT_PAGE_BYTES: Final = 512
 _FIELD_CODE: Final = re.compile("\x13[^\x13-\x15]*")
 _CONTROL: Final = re.compile("(\x07\x07|[\x01\x07\x08\x0b\x0c\r])")
 
@@ -72,7 +70,7 @@ def _estimate_word(ole: olefile.OleFileIO) -> PageCount | None:
     else:
         table = ole.openstream(table_name(stream)).read()
         text = "".join(piece.text(stream) for piece in text_pieces(stream, table))
-        layout.declared_pages = _count_page_starts(stream, table)
+        layout.declared_pages = count_page_starts(stream, table)
     for piece in _CONTROL.split(_FIELD_CODE.sub("", text)):
         match piece:
             case "\r" | "\x0b":
@@ -90,18 +88,3 @@ def _estimate_word(ole: olefile.OleFileIO) -> PageCount | None:
         declared = ole.getproperties("\x05SummaryInformation").get(_PAGE_COUNT_PROPERTY)
         layout.declared_pages = max(layout.declared_pages, declared if isinstance(declared, int) else 0)
     return layout.estimate("office")
-
-
-def _count_page_starts(stream: bytes, table: bytes) -> int:
-    """Count the paragraphs formatted to start a page, from the paragraph format pages (``PapxFkp``)."""
-    offset, size = struct.unpack_from("<II", stream, 0x0102)
-    count, starts = max(0, size - 4) // 8, 0
-    for number in set(struct.unpack_from(f"<{count}I", table, offset + 4 * (count + 1))):
-        start = (number & 0x3F_FFFF) * _FORMAT_PAGE_BYTES
-        page = stream[start : start + _FORMAT_PAGE_BYTES]
-        paragraphs = page[-1]
-        for index in range(paragraphs):
-            if position := 2 * page[4 * (paragraphs + 1) + 13 * index]:
-                end = position + 2 * page[position] if page[position] else position + 2 + 2 * page[position + 1]
-                starts += _PAGE_BREAK_BEFORE in page[position:end]
-    return starts

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from parsegate_local.office.binary.word_text import Piece, pieces_between, story_pieces
+from parsegate_local.office.binary.word_text import Piece, count_page_starts, pieces_between, story_pieces
 from parsegate_local.office.word.headers import may_have_second_page, paragraph_lines
 
 _SECTIONS: Final = 0xCA
@@ -48,7 +48,7 @@ def shown_doc_margins(stream: bytes, table: bytes) -> list[Margin]:
         return []
     margins = [margin for margin in _enabled_margins(stream, table, stories["headers"]) if margin.text.strip()]
     first_page = [margin for margin in margins if margin.is_on_first_page]
-    if margins != first_page and not _has_later_pages("".join(piece.text(stream) for piece in stories["body"])):
+    if margins != first_page and not _has_later_pages(stream, table, stories["body"]):
         margins = first_page
     return list({(margin.kind, margin.text): margin for margin in margins}.values())
 
@@ -82,8 +82,10 @@ def _title_pages(stream: bytes, table: bytes) -> Iterator[bool]:
         yield _TITLE_PAGE in stream[start + 2 : start + 2 + length]
 
 
-def _has_later_pages(body: str) -> bool:
-    if "\x0c" in body:  # a page break, or the end of a section
+def _has_later_pages(stream: bytes, table: bytes, pieces: list[Piece]) -> bool:
+    body = "".join(piece.text(stream) for piece in pieces)
+    has_break = "\x0c" in body  # of a page or a section
+    if has_break or count_page_starts(stream, table):
         return True
     lines = sum(paragraph_lines(len(line)) for line in _LINE_END.split(body))
     return may_have_second_page(lines, has_pictures="\x01" in body or "\x08" in body, adds_text=True)

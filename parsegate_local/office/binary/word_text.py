@@ -17,6 +17,8 @@ _NOTE_TABLES: Final = (0xAA, 0xB2, 0x20A, 0x212)
 """Where the header lists the references and the texts of footnotes and endnotes."""
 _STORIES: Final = ("body", "footnotes", "headers", "macros", "comments", "endnotes", "text boxes", "header text boxes")
 """The parts of the text, in the order of the file. Its header has their lengths, from ``ccpText`` to ``ccpHdrTxbx``."""
+_PAGE_BREAK_BEFORE: Final = b"\x07\x24\x01"
+_FORMAT_PAGE_BYTES: Final = 512
 
 
 class Piece(NamedTuple):
@@ -168,3 +170,18 @@ def _piece_table(modifiers: list[bytes], pieces: list[Piece], length: int) -> by
         entries += struct.pack("<2xIH", start, piece.modifier)
     formatting = b"".join(struct.pack("<BH", 1, len(modifier)) + modifier for modifier in modifiers)
     return formatting + struct.pack("<BI", 2, len(entries)) + entries
+
+
+def count_page_starts(stream: bytes, table: bytes) -> int:
+    """Count the paragraphs formatted to start a page, from the paragraph format pages (``PapxFkp``)."""
+    offset, size = struct.unpack_from("<II", stream, 0x0102)
+    count, starts = max(0, size - 4) // 8, 0
+    for number in set(struct.unpack_from(f"<{count}I", table, offset + 4 * (count + 1))):
+        start = (number & 0x3F_FFFF) * _FORMAT_PAGE_BYTES
+        page = stream[start : start + _FORMAT_PAGE_BYTES]
+        paragraphs = page[-1]
+        for index in range(paragraphs):
+            if position := 2 * page[4 * (paragraphs + 1) + 13 * index]:
+                end = position + 2 * page[position] if page[position] else position + 2 + 2 * page[position + 1]
+                starts += _PAGE_BREAK_BEFORE in page[position:end]
+    return starts

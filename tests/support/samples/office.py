@@ -93,7 +93,7 @@ def doc(text, *, page_starts=0, picture=PHOTO[:20_000]):
     )
 
 
-def doc_with_margins(body, *sections, even_pages=False):
+def doc_with_margins(body, *sections, even_pages=False, has_page_start=False):
     """Word 97. Each section has texts by names such as "first header", and perhaps the switch "title page"."""
     slots = ("even header", "header", "even footer", "footer", "first header", "first footer")
     texts = [""] * 6 + [f"{section[slot]}\r\r" if slot in section else "" for section in sections for slot in slots]
@@ -111,6 +111,9 @@ def doc_with_margins(body, *sections, even_pages=False):
         0xF2: struct.pack(f"<{len(bounds)}I", *bounds),
         0x192: bytes([even_pages]),
     }
+    if has_page_start:  # one paragraph that is formatted to start a page
+        stream[520], stream[1012:1018], stream[1023] = 250, b"\x03\0\0\x07\x24\x01", 1
+        parts[0x102] = struct.pack("<3I", 0, 0, 1)
     table = b""
     for position, part in parts.items():
         struct.pack_into("<II", stream, position, len(table), len(part))

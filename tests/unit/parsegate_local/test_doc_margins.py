@@ -36,6 +36,11 @@ def test_a_single_page_has_only_its_own():
     assert lines(doc_with_margins("Text", ALL_KINDS | {"title page": True}, even_pages=True)) == ["First", "Text"]
 
 
+def test_a_paragraph_that_starts_a_page_shows_the_header_of_later_pages():
+    content = doc_with_margins("One\rTwo", ALL_KINDS | {"title page": True}, has_page_start=True)
+    assert lines(content) == ["Usual", "First", "One", "Two"]
+
+
 def test_each_distinct_header_is_written_once():
     sections = [{"header": "Terms"}, {"header": "Annex"}, {}, {"header": "Terms"}]
     assert lines(doc_with_margins(TWO_PAGES, *sections)) == ["Terms", "Annex", "One", "Two"]
