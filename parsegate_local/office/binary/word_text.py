@@ -18,7 +18,6 @@ _NOTE_TABLES: Final = (0xAA, 0xB2, 0x20A, 0x212)
 _STORIES: Final = ("body", "footnotes", "headers", "macros", "comments", "endnotes", "text boxes", "header text boxes")
 """The parts of the text, in the order of the file. Its header has their lengths, from ``ccpText`` to ``ccpHdrTxbx``."""
 _PAGE_BREAK_BEFORE: Final = b"\x07\x24\x01"
-_FORMAT_PAGE_BYTES: Final = 512
 
 
 class Piece(NamedTuple):
