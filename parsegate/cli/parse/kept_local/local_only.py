@@ -93,7 +93,7 @@ class LocalOnly:
         others = [item for item in self._contents if item not in self.inputs]
         recorded = self._recorded(others)
         contents = {item: self._content(item) for item in others}
-        earlier = [entry.content for entry in (*recorded.values(), *self._drive.gone)]
+        earlier = [entry.content for entry in recorded.values()] + [entry.content for entry in self._drive.gone]
         found = find_known_inputs(server, contents, earlier, user_id=self._user_id, dry_run=self._dry_run)
         tagged = found.tagged
         known = [item for item in others if self._content(item) in tagged]
