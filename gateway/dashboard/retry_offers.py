@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from typing import Final
 
-from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
+from domain.errors import FAILURES_BEFORE_PARSING, NotFound, RequestConflict
+from domain.job.document_extensions import has_document_extension
 from domain.job.fallback import has_mock_pages
 from domain.job.states import JobState
+from gateway.dependencies import Dependencies
 from gateway.v1.documents.redo_candidates import is_never_uploaded
 from models.jobs.local_choices import check_not_tagged, jobs_of_submission, mode_kept_by_retry
 from models.jobs.redo import WITHOUT_RESULT
-from models.storage.store import Store
-from models.tables import Job
+from models.tables import Document, Job
+from parsegate_local.examined_file import ExaminedFile
 
 _UNREADABLE: Final = frozenset({"PDF_IS_BROKEN", "PDF_IS_PROTECTED", "not_priced", "no_such_pages", "lfs_pointer"})
 """The failures that both parsers meet. `not_priced` is that of audio and video."""
@@ -35,7 +37,7 @@ def has_pages_to_buy(last: Job) -> bool:
     return was_local or mode_kept_by_retry(last, last) is not None
 
 
-def check_offer(store: Store, last: Job, *, is_purchase: bool) -> None:
+def check_offer(dependencies: Dependencies, last: Job, *, is_purchase: bool) -> None:
     """Raise `RequestConflict` unless the dashboard may retry a document's latest job. This may read its file."""
     if would_fail_again(last):
         message = f"{last.message} A retry would use the same file, and fail again."
@@ -43,19 +45,30 @@ def check_offer(store: Store, last: Job, *, is_purchase: bool) -> None:
     if not is_purchase:
         return
     check_not_tagged(last)
-    if is_never_uploaded(store, last):
+    if is_never_uploaded(dependencies.store, last) or _has_unknown_type(dependencies, last.document):
         raise RequestConflict(
             "The dashboard does not upload this file, because it is no document or LlamaParse cannot read it whole.",
             reason="stays_local",
         )
 
 
-def offers_purchase(store: Store, last: Job) -> bool:
+def offers_purchase(dependencies: Dependencies, last: Job) -> bool:
     """Whether the page of a document's latest job has the button "Parse with LlamaParse"."""
     if not has_pages_to_buy(last):
         return False
     try:
-        check_offer(store, last, is_purchase=True)
+        check_offer(dependencies, last, is_purchase=True)
     except RequestConflict:
         return False
     return True
+
+
+def _has_unknown_type(dependencies: Dependencies, document: Document) -> bool:
+    """Whether the file is a database, an archive or the like. A program's job does not record that."""
+    if has_document_extension(document.filename):
+        return False  # This spares the download.
+    try:
+        with dependencies.store.open(document.raw_path) as content:
+            return ExaminedFile(dependencies.parsers, content, document.filename).has_unknown_type
+    except NotFound:
+        return False  # It was never fetched, or its retry reports the loss.

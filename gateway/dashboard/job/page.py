@@ -143,7 +143,7 @@ class JobPage(Page):
             "may_retry": may_retry,
             "advises_options": has_long_sheet(job) or is_non_document(job),
             "is_retry_local": may_retry and mode_kept_by_retry(job, job) is not None,
-            "may_upload": may_resubmit and offers_purchase(self._store, job),
+            "may_upload": may_resubmit and offers_purchase(self._dependencies, job),
             "retry_id": last.job_id if last.redoes and last.job_id != source.job_id else None,
         }
 

@@ -65,7 +65,8 @@ class RetryJobPage(Page):
 
     async def _check_offer(self, req: falcon.asgi.Request, job_id: UUID, fields: Fields) -> None:
         job = await run_in(self._pool, changeable_job, job_id, bearer_of(req))
-        await run_in(self._pool, check_offer, self._store, job, is_purchase=requested_flags(fields).upload_local)
+        is_purchase = requested_flags(fields).upload_local
+        await run_in(self._pool, check_offer, self._dependencies, job, is_purchase=is_purchase)
 
     async def _render_review(
         self,

@@ -125,7 +125,7 @@ class BulkAction(Page):
                 job = changeable_job(job_id, bearer)
                 _check_eligible(action, job)
                 if action is not Action.CANCEL:
-                    check_offer(self._store, job, is_purchase=action is Action.BUY)
+                    check_offer(self._dependencies, job, is_purchase=action is Action.BUY)
             except ITEM_ERRORS as error:
                 skipped.append(_failure(job_id, job, error))
             else:
@@ -159,7 +159,7 @@ class BulkAction(Page):
             if action is Action.CANCEL:
                 await run_in(pool, self._cancel.cancel, job_id, bearer)
                 return ActionResult(job.document.filename, job_id)
-            await run_in(pool, check_offer, self._store, job, is_purchase=action is Action.BUY)
+            await run_in(pool, check_offer, self._dependencies, job, is_purchase=action is Action.BUY)
             fields = [("upload_local", True) if action is Action.BUY else ("only_if_local", value == LOCAL)]
             retry, is_repeat = await self._retry.retry(job_id, bearer, fields=fields, only_once=True)
         except ITEM_ERRORS as error:

@@ -11,6 +11,8 @@ from tests.integration.local_mode import ways_in
 from tests.integration.local_mode.installation import CREDITS, KEYLESS, LIVE, write
 from tests.support.gateway_harness import stop_endpoint
 from tests.support.provider.simulator_control import make_pdf
+from tests.support.samples.non_documents import unknown_types
+from tests.support.samples.office import docx
 
 BUY = "Parse with LlamaParse</button>"
 LONG_SHEET = "name,amount\n" + "".join(f"Customer number {row},{row}\n" for row in range(5000))
@@ -97,8 +99,10 @@ def test_retry_selected_never_uploads_a_local_job_and_select_all_finds_it_to_buy
     site.assert_bought(content)
 
 
-@pytest.mark.parametrize("name", ["tagged.pdf", "prod.env", "long.csv"])
+@pytest.mark.parametrize("name", ["tagged.pdf", "prod.env", "long.csv", "vault.kdbx", "project.zip"])
 def test_no_purchase_is_offered_for_a_file_that_stays_local(site, name):
+    for unknown, content in unknown_types().items():
+        Path(unknown).write_bytes(content)
     write("tagged.pdf")
     Path("prod.env").write_text("PASSWORD=secret\n")
     Path("long.csv").write_text(LONG_SHEET)
@@ -108,6 +112,13 @@ def test_no_purchase_is_offered_for_a_file_that_stays_local(site, name):
 
     assert BUY not in page_of(site, job_id)
     assert "Nothing to buy" in site.send_form("jobs/bulk", do="buy", **{f"job-{job_id}": "on"}).text
+
+
+def test_a_word_file_named_zip_can_be_bought(site):
+    Path("letter.zip").write_bytes(docx("<w:p><w:r><w:t>Dear tenants</w:t></w:r></w:p>"))
+    job_id = site.post("letter.zip", mode="mock").json()["job_id"]
+    site.finish_jobs()
+    assert BUY in page_of(site, job_id)
 
 
 def test_the_switch_says_first_what_it_takes_and_later_how_to_buy_it(site):
