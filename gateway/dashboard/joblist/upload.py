@@ -27,6 +27,7 @@ from gateway.v1.money.page_counts import PageCounter
 from models.jobs.local_choices import find_known_files
 from models.jobs.records import Accepted, upload_path
 from models.tables import Job
+from parsegate_local.file_types.file_kind import file_suffix
 
 MAX_FILES: Final = 500
 UNNAMED: Final = "(no name)"
@@ -85,15 +86,18 @@ class FileSubmitter(Service):
             return restriction
         if submission.only_if_local or (job.mode is Mode.LOCAL and restriction is None):
             return LOCAL_MODE
-        document = job.document
         with suppress(*ITEM_ERRORS, StoreUnavailable, Waiting):
-            counted = await self._counting.count_stored(
-                self._store, upload_path(document), document.filename, job.tenant
-            )
-            priced = counted.in_mode_of(submission)
-            if priced.has_local_kind:
-                return priced.pages.kind
+            return await self._find_local_kind(job, submission) or restriction
         return restriction
+
+    async def _find_local_kind(self, job: Job, submission: Submission) -> str | None:
+        path = upload_path(job.document)
+        filename = job.document.filename
+        if file_suffix(filename) == ".pdf" and await run_in(self._pool, self._store.read_head, path, 4) == b"%PDF":
+            return None  # Counting it would take three times as long as its upload.
+        counted = await self._counting.count_stored(self._store, path, filename, job.tenant)
+        priced = counted.in_mode_of(submission)
+        return priced.pages.kind if priced.has_local_kind else None
 
     def _accept(self, submission: Submission, upload: Upload, initiator: str) -> Accepted:
         store, quotas = self._store, self._settings.storage_quotas

@@ -197,8 +197,9 @@ def _retry_all(client: Client, bodies: Mapping[str, Json], as_json: bool) -> boo
     kept = sum(job.get("is_kept_local", False) for job in created if not job.get("is_repeat"))
     if kept and not as_json:
         click.echo(
-            f"{pluralize(kept, 'job')} will be parsed locally, because local mode was chosen. To buy a document, run "
-            "'parsegate jobs retry JOB_ID --upload-local' once its job has ended.",
+            f"{pluralize(kept, 'job')} will be parsed locally, because local mode was chosen or the file has the tag "
+            "local-only. To buy a document without that tag, run 'parsegate jobs retry JOB_ID --upload-local' once its "
+            "job has ended.",
             err=True,
         )
     return len(created) == len(bodies)
