@@ -9,7 +9,7 @@ from uuid import NAMESPACE_OID, uuid5
 import falcon.asgi
 
 from domain.errors import StoreUnavailable, Waiting
-from domain.job.known_files import Restriction, restricted_fields
+from domain.job.known_files import KnownFiles, Restriction, restricted_fields
 from domain.job.submission import Submission
 from domain.settings import Mode
 from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
@@ -49,36 +49,30 @@ class FileSubmitter(Service):
         async with self._uploads.receive_many(req, MAX_FILES) as (fields, files):
             keys = fields.pop(FORM_KEY, [])
             check_form_key(keys[0] if len(keys) == 1 else "", current_session(req))
-            return fields, [await self._submit_one(req, file, is_alone=len(files) == 1) for file in files]
+            hashes = [file.content.sha256 for file in files if isinstance(file, Upload)]
+            known = await run_in(self._pool, find_known_files, hashes, bearer_of(req).reach.with_colleagues())
+            return fields, [await self._submit_one(req, file, known, is_alone=len(files) == 1) for file in files]
 
     async def _submit_one(
-        self, req: falcon.asgi.Request, file: Upload | RefusedFile, *, is_alone: bool
+        self, req: falcon.asgi.Request, file: Upload | RefusedFile, known: KnownFiles, *, is_alone: bool
     ) -> ActionResult:
         name = file.filename or UNNAMED
         if isinstance(file, RefusedFile):
             return ActionResult.from_error(name, file.error)
+        restriction = known.restriction_of(file.content.sha256)
+
+        def validate() -> Submission:
+            fields = _fields_of(file, is_alone=is_alone) | {"documents_only": True}
+            return self._validator.validate(req, restricted_fields(fields, restriction))
+
         try:
-            submission, restriction = await self._read_submission(req, file, is_alone=is_alone)
+            submission = await self._dependencies.read(req, text_size(file.fields), validate)
             accepted = await run_in(self._pool, self._accept, submission, file, bearer_of(req).name)
         except ITEM_ERRORS as error:
             return ActionResult.from_error(name, error)
         job = accepted.job
         await self._dependencies.enqueue_job(first_step(job), job)
         return ActionResult(name, job.job_id, stays_local=await self._why_local(job, submission, restriction))
-
-    async def _read_submission(
-        self, req: falcon.asgi.Request, file: Upload, *, is_alone: bool
-    ) -> tuple[Submission, Restriction | None]:
-        """Build a file's submission, which obeys what the server remembers about its bytes."""
-        sha256 = file.content.sha256
-        known = await run_in(self._pool, find_known_files, [sha256], bearer_of(req).reach.with_colleagues())
-        restriction = known.restriction_of(sha256)
-
-        def validate() -> Submission:
-            fields = _fields_of(file, is_alone=is_alone) | {"documents_only": True}
-            return self._validator.validate(req, restricted_fields(fields, restriction))
-
-        return await self._dependencies.read(req, text_size(file.fields), validate), restriction
 
     async def _why_local(self, job: Job, submission: Submission, restriction: Restriction | None) -> str | None:
         """The key in `WHY_LOCAL` for a job that is not uploaded. Its own page says so too, if counting fails here."""
@@ -94,7 +88,7 @@ class FileSubmitter(Service):
         path = upload_path(job.document)
         filename = job.document.filename
         if file_suffix(filename) == ".pdf" and await run_in(self._pool, self._store.read_head, path, 4) == b"%PDF":
-            return None  # Counting it would take three times as long as its upload.
+            return None  # Counting it would take longer than its upload.
         counted = await self._counting.count_stored(self._store, path, filename, job.tenant)
         priced = counted.in_mode_of(submission)
         return priced.pages.kind if priced.has_local_kind else None
