@@ -8,9 +8,11 @@ from uuid import uuid4
 
 import pytest
 
+from domain.job.known_files import KnownFiles
 from domain.job.local_version import LAST_CHANGED, LOCAL_VERSION, FileGroup
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from models.tables import Job
+from parsegate.cli.parse.kept_local import local_only
 from parsegate.cli.parse.server.interface import Server
 from parsegate.cli.parse.server.own_server import OwnServer
 from parsegate_client import Client, ConnectionFailed
@@ -357,3 +359,14 @@ def test_a_current_result_of_the_last_release_is_not_rewritten_although_the_serv
     site.delete(site.jobs())
 
     assert ("1 unchanged." in site.run(*LOCAL).output, site.jobs()) == (True, [])
+
+
+def test_a_paid_run_does_not_rewrite_a_current_local_result_that_the_server_has_lost(site, monkeypatch):
+    Path("in/a.pdf").write_bytes(mixed_pdf("pp", uuid4().hex))
+    site.run(*LOCAL)
+    store_as_version(LAST_CHANGED[FileGroup.PDF_OR_IMAGE])
+    site.delete(site.jobs())
+    # On another machine, only the output folder knows the choice.
+    monkeypatch.setattr(local_only, "find_known_files", lambda *_, **__: KnownFiles())
+
+    assert ("1 unchanged." in site.run(*PARSE).output, site.jobs()) == (True, [])

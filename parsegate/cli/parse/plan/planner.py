@@ -182,11 +182,14 @@ class Planner:
             if not _is_current(entry, fingerprints, origin):
                 self._start_over(task, origin)
             self._add_provenance(task)
-            may_change = item in local.may_be_bought or task.entry.lacks_encoding(task.encoding)
-            if not may_change and self._is_up_to_date(task.entry, origin):
-                self._report.unchanged(item.shown, task.entry)
-            else:
+            if not self._is_up_to_date(task.entry, origin):
                 yield task
+            elif item in local.may_be_bought or task.entry.lacks_encoding(task.encoding):
+                # Its result is current. Otherwise `decide` would renew it if the server has lost its job.
+                task.entry.local_version = max(task.entry.local_version, self._server.local_version)
+                yield task
+            else:
+                self._report.unchanged(item.shown, task.entry)
 
     def _add_provenance(self, task: Task) -> None:
         """Complete the entry of an earlier release's result. Its server may no longer have the job."""
