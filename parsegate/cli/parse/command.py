@@ -29,7 +29,7 @@ from parsegate.cli.parse.kept_local.local_only import LocalOnly
 from parsegate.cli.parse.plan.planner import Plan, Planner, Version, read_inputs
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.pricing.quote import check_fields, is_routed, price_plan, quote_lines
-from parsegate.cli.parse.record.manifest import Manifest, open_manifest
+from parsegate.cli.parse.record.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.report.guessed_files import RepeatableCommand, note_guessed_files
 from parsegate.cli.parse.report.json_lines import JsonLines
 from parsegate.cli.parse.report.printed_result import check_single, output_folder, print_result
@@ -305,7 +305,7 @@ class _Steps:
     def _can_be_bought(self, item: Input) -> bool:
         """Whether nothing but a guess keeps an input from the provider."""
         entry = self.manifest.by_source(item.source) if item in self.guessed else None
-        return entry is not None and not entry.has_local_kind and not entry.is_paid
+        return entry is not None and not entry.has_local_kind and entry.origin == Origin.LOCAL_PARSER
 
     def _jobs(self, server: Server) -> Jobs:
         writer = Writer(self.manifest, server.client, self.formats, with_files=not self.report.is_printed)

@@ -89,6 +89,54 @@ def test_the_advised_command_buys_only_the_guessed_files_with_the_runs_options(u
 
 
 @both_protections
+def test_an_edited_file_stays_local_when_it_is_moved_over_its_paid_namesake(uploads, drive, protection):
+    drive(protection)
+    write("drive/final/pay.txt")
+    assert uploads("drive") == ["pay.txt"]
+    move_and_edit(target="drive/final/pay.txt")
+    edit("drive/sales/offer.txt")
+
+    assert uploads("drive") == ["offer.txt"]
+    assert "local     drive/final/pay.txt" in uploads.outcome.output
+    assert Path("drive/final/pay.txt").read_text().split()[-1] in Path("out/final/pay.md").read_text()
+    assert uploads("drive") == []
+    assert uploads("drive/final/pay.txt", "--upload-local") == ["pay.txt"]
+
+
+@pytest.mark.parametrize("case", ["common name", "edited later"])
+def test_an_edited_namesake_is_bought_if_nothing_points_to_it(uploads, drive, case):
+    drive()
+    write("drive/a/pay.txt", *["drive/b/pay.txt"] * (case == "common name"))
+    uploads("drive")
+    os.remove("drive/hr/pay.txt")
+    if case == "edited later":
+        uploads("drive")
+    edit("drive/a/pay.txt")
+
+    assert uploads("drive") == ["pay.txt"]
+
+
+def test_the_advised_command_does_not_give_a_namesake_the_gone_files_tag(uploads, drive):
+    drive(TAG)
+    shutil.rmtree("drive/hr")
+    write("drive/sales/pay.txt")
+    assert uploads("drive") == []
+
+    assert uploads("drive/sales/pay.txt", "--upload-local") == ["pay.txt"]
+
+
+def test_a_file_that_routing_parses_for_free_is_not_offered_again_after_its_purchase(uploads, drive):
+    drive()
+    move_and_edit()
+    uploads("drive", "--routing", "auto")
+    [command] = (line for line in uploads.outcome.output.splitlines() if line.startswith("  parsegate "))
+    assert uploads(*shlex.split(command)[2:]) == []
+
+    assert uploads("drive", "--routing", "auto") == []
+    assert "  parsegate " not in uploads.outcome.output
+
+
+@both_protections
 def test_new_files_are_bought_if_the_local_one_has_only_moved(uploads, drive, protection):
     drive(protection)
     move("drive/hr/pay.txt", "drive/people/wages.txt")

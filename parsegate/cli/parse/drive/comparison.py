@@ -54,6 +54,7 @@ class Comparison:
         recorded = manifest.inputs()
         self._recorded = {entry.source for entry in recorded}
         self._parsed = {entry.source: entry.content for entry in recorded if entry.is_parsed}
+        self._parsed_contents = set(self._parsed.values())
         self.new = [item for item in inputs if item.source not in self._parsed]
         sources = {item.source for item in inputs}
         others = (entry for entry in recorded if entry.source not in sources)
@@ -84,8 +85,12 @@ class Comparison:
 
     def never_parsed(self) -> list[Input]:
         """The new files whose content never had a result or a job at another path either."""
-        parsed = set(self._parsed.values())
-        return [item for item in self.new if item.source in self.named.paths and self.contents.get(item) not in parsed]
+        return list(filter(self._has_new_content, self.new))
+
+    def edited_with_unique_name(self) -> list[Input]:
+        """The edited files that have no namesake among the inputs. Each may have been overwritten by a gone one."""
+        edited = (item for item in self.contents if item.source in self._parsed and self._has_new_content(item))
+        return [item for item in edited if len(self.among_inputs.with_name(item.label)) == 1]
 
     def needs_name(self, item: Input) -> bool:
         """Whether an input has no entry, and takes none along."""
@@ -147,6 +152,9 @@ class Comparison:
     def _folders_of_inputs(self) -> set[str]:
         """Also the one that contains every argument, as after the shell has expanded ``drive/*``."""
         return {self._finder.base, *map(os.path.dirname, self.named.paths.values())}
+
+    def _has_new_content(self, item: Input) -> bool:
+        return item.source in self.named.paths and self.contents.get(item) not in self._parsed_contents
 
     def _left_behind(self) -> list[RecordedInput]:
         followed = set(self.followed.values())

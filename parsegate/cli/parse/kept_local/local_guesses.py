@@ -2,6 +2,8 @@
 
 A name does not show where such a file went: about a quarter of them are renamed too. A file that stays local only by
 this guess passes it on to its namesakes alone, or else the guess would spread with every reorganization.
+
+An edited file stays local only if no other input has the gone file's name, since that may have been moved over it.
 """
 
 from __future__ import annotations
@@ -9,7 +11,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from parsegate.cli.parse.drive.comparison import Comparison
@@ -22,13 +24,13 @@ from parsegate.cli.parse.record.remembered_files import RememberedFile, Remember
 
 @dataclass(frozen=True, slots=True)
 class _Search:
-    """Which of the inputs that were never parsed may be a gone file.
+    """Which of the inputs whose content was never parsed may be a gone file.
 
     The run that notices its absence may see only a part of its folder. Later runs then go on among the files that
     existed at that time, until one has seen them all.
 
     Args:
-        name: limits the search to namesakes.
+        name: limits the search to namesakes. Without it, the search is among the new files.
         is_for_choice: the gone file had a choice of local mode, so an input that has one too needs no guess.
         noticed_ns: when an earlier run noticed the absence.
         folder: limits such a later search to the gone file's folder, if that exists.
@@ -85,7 +87,7 @@ class LocalGuesses:
 
     @cached_property
     def _namesakes(self) -> Successors:
-        return self._drive.among(self._never_parsed)
+        return self._drive.among([*self._never_parsed, *self._drive.edited_with_unique_name()])
 
     def _with_earlier_guesses(self, suspects: Collection[Input]) -> Iterable[Input]:
         """Add the inputs that have the path of an earlier guess, and the copies of all."""
@@ -108,7 +110,7 @@ class LocalGuesses:
                 yield from self._search_for(file, files)
 
     def _search_for(self, file: RememberedFile, files: RememberedFiles) -> Iterator[_Search]:
-        """Yield the search that this run makes for a gone file, if any, and note how far that has come."""
+        """Yield the searches that this run makes for a gone file, and note how far that has come."""
         drive = self._drive
         entry = drive.absent.get(file.source)
         content = (entry and entry.content) or file.content
@@ -124,10 +126,12 @@ class LocalGuesses:
             self._progress[file.source] = None
         elif noticed_ns is None:
             self._progress[file.source] = self._now_ns
-        is_for_namesakes = files is self._record or drive.among_inputs.with_content(content)
-        yield _Search(
-            name=bare_name(file.source) if is_for_namesakes else None,
+        search = _Search(
+            name=bare_name(file.source),
             is_for_choice=files is self._manifest.local_choices,
             noticed_ns=noticed_ns,
             folder=None if noticed_ns is None or drive.former.is_vacated(folder) else folder,
         )
+        yield search
+        if files is not self._record and not drive.among_inputs.with_content(content):
+            yield replace(search, name=None)

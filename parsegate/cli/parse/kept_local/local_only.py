@@ -70,7 +70,12 @@ class LocalOnly:
 
     def _is_recorded(self, item: Input) -> bool:
         files = self._manifest.local_only
-        return files.has(item.source, self._content(item)) or bool(self._drive.earlier_places(item, files))
+        if files.has(item.source, self._content(item)):
+            return True
+        if not self._drive.earlier_places(item, files):
+            return False
+        # The command that buys a guessed file names it without its folder, which gives it any namesake's label.
+        return self._drive.named.contains(item.source) or not self._manifest.local_guesses.has(item.source)
 
     def add_left_out(self, files: Sequence[Input]) -> None:
         """Extend this run's tag to files that it does not parse, because they may have earlier jobs."""
