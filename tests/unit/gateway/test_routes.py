@@ -69,6 +69,7 @@ STATUSES = {
     "SourceUnavailable": 503,
     "StoreUnavailable": 503,
     "StoreRefused": 503,
+    "ParserUnavailable": 503,
     "EventQueueFull": 503,
     "Permanent": 422,
     "RequestRejected": 422,

@@ -71,9 +71,9 @@ def test_an_explanation_and_its_cost_are_both_checked(site):
 
 @pytest.mark.parametrize(("path", "status"), [("overview", 422), ("jobs", 400)])
 def test_a_filter_marks_both_wrong_dates(site, path, status):
-    answer = site.log_in().get(path, since="soon", until="later", tenant="acme")
+    answer = site.log_in().get(path, since="soon", until="later", tenant="default")
     page = Elements(answer)
-    assert (answer.status_code, page.wrong_fields(), page.value_of("tenant")) == (status, ["since", "until"], "acme")
+    assert (answer.status_code, page.wrong_fields(), page.value_of("tenant")) == (status, ["since", "until"], "default")
 
 
 def test_a_refused_upload_is_reported_beside_the_file(site):

@@ -12,6 +12,7 @@ def blocks_of(markdown, items, image_ids=None):
         text=markdown,
         provenance=Provenance.REAL,
         is_simulated=False,
+        is_literal=False,
         header=None,
         footer=None,
         added_header="",
