@@ -3,28 +3,30 @@
 from __future__ import annotations
 
 import re
-from typing import Final
+from typing import Annotated, Final
 from uuid import UUID
 
 import falcon.asgi
+from pydantic import Field
 
 from domain.errors import RequestRejected
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import changeable_job
 from gateway.http.threads import run_in
-from gateway.openapi.description import NO_CONTENT
+from gateway.openapi.description import NO_CONTENT, Parameter
 from gateway.resource import Resource, operation, requires
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.claims import set_claim
 
 _CLAIM: Final = re.compile(r"[0-9A-Za-z-]{1,64}")
+CLAIM: Final = Parameter("claim", Annotated[str, Field(pattern=f"^{_CLAIM.pattern}$")], "The folder's id.", "path")
 
 
 class JobClaim(Resource):
     """``/v1/documents/{job_id}/claims/{claim}``."""
 
     @requires(TokenScope.SUBMIT)
-    @operation("claimJob", {204: NO_CONTENT}, errors=(404, 409, 410, 422))
+    @operation("claimJob", {204: NO_CONTENT}, errors=(404, 409, 410, 422), parameters=[CLAIM])
     async def on_put(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID, claim: str) -> None:
         """Record that an output folder of `parse` waits for a job.
 
@@ -40,7 +42,7 @@ class JobClaim(Resource):
         resp.status = falcon.HTTP_204
 
     @requires(TokenScope.SUBMIT)
-    @operation("withdrawClaim", {204: NO_CONTENT}, errors=(404, 410, 422))
+    @operation("withdrawClaim", {204: NO_CONTENT}, errors=(404, 410, 422), parameters=[CLAIM])
     async def on_delete(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID, claim: str) -> None:
         """Withdraw a claim on a job, without cancelling the job.
 
