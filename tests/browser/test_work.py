@@ -124,6 +124,7 @@ def test_the_mode_and_a_limit_are_changed(visit: Visit) -> None:
     expect(page.get_by_role("alert")).to_contain_text("LLAMA_CLOUD_API_KEY")
     user.pick(page.get_by_label("Local parser only"))
     user.press(page.get_by_role("button", name="Save mode"))
+    user.press(page.get_by_role("button", name="Switch to the local parser"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["mode"])
     expect(page.locator("#mode")).to_have_text("Local parser only")
     user.write(page.get_by_label("New limit"), "10/2")

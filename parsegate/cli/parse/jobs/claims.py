@@ -63,7 +63,7 @@ class Claim:
 
 
 def advise_cancelling(job_ids: Sequence[str]) -> str:
-    """Name the command that cancels unsent jobs, whoever else waits for them."""
+    """Name the command that cancels unsent jobs, even if other callers wait for them."""
     command = f"'parsegate jobs cancel --unsent {' '.join(job_ids[:MAX_NAMED_JOBS])}'"
     if len(job_ids) > MAX_NAMED_JOBS:
         return (

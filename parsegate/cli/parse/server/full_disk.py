@@ -18,7 +18,7 @@ RESUME: Final = "Once that is fixed, run the same command to resume; nothing is 
 
 
 def is_store_error(error: Exception) -> bool:
-    """Whether the server said that its database, file store or parser is unavailable, also after retries."""
+    """Whether the server reported its database, file store or parser as unavailable, also after retries."""
     return isinstance(error, APIError) and error.code in (StoreUnavailable.reason, ParserUnavailable.reason)
 
 
