@@ -270,7 +270,7 @@ def test_warnings_are_shown_on_every_run(site):
     """The simulator cannot read the second page, which is a scan."""
     make_pdf(Path("a.pdf"), [str(uuid4()), None, *["Text"] * 38])
     for _ in range(2):
-        assert re.search(r"^warning +a.pdf: .*2", site.parse("a.pdf", "-o", "out"), re.MULTILINE)
+        assert re.search(r"^warning +a.pdf: .*2", site.parse("a.pdf", "-o", "out", status=1), re.MULTILINE)
 
 
 def test_a_permanent_failure_is_retried_only_on_request(site):
