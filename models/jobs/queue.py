@@ -430,19 +430,29 @@ def queue_position(job: Job) -> int:
         return Job.select().where(Job.queue_rank.is_null(False), ahead).count()
 
 
-def wake_deferred(now: datetime, *, above: int | None = None) -> int:
-    """Make the deferred jobs due after a limit has changed: all, or those that need more than `above` millicredits.
+def wake_deferred(now: datetime) -> int:
+    """Make every deferred job due after a limit has changed."""
+    return _wake_deferred(Job.select(Job.job_id), now)
 
-    Works in batches to keep row locks short.
-    """
+
+def wake_over_limit(key: BudgetKey, largest_job: Millicredits, now: datetime) -> None:
+    """Make due the deferred jobs that a budget may limit, and that need more than `largest_job`."""
+    jobs: Any = Job.select(Job.job_id).where(Job.estimate > largest_job)
+    if key.scope is BudgetScope.USER:
+        jobs = jobs.join(Document)
+    if not key.scope.is_default:
+        jobs = jobs.where(~_is_outside(key))
+    _wake_deferred(jobs, now)
+
+
+def _wake_deferred(jobs: Any, now: datetime) -> int:
+    """Make the deferred ones of `jobs` due, in batches to keep row locks short."""
     waits = [Job.queue_rank.is_null(False), Job.state == JobState.DEFERRED]
-    if above is not None:
-        waits.append(Job.estimate > above)
     woken = 0
     last = UUID(int=0)
     while True:
         with transaction():
-            chunk: Any = Job.select(Job.job_id).where(*waits, Job.job_id > last).order_by(Job.job_id).limit(BATCH_SIZE)
+            chunk = jobs.where(*waits, Job.job_id > last).order_by(Job.job_id).limit(BATCH_SIZE)
             found = [job_id for (job_id,) in chunk.tuples()]
             # Repeat the conditions: a row may have changed while the update waited for its lock.
             woken += int(Job.update(due_at=now).where(Job.job_id.in_(found), *waits).execute())

@@ -30,7 +30,7 @@ from models.admin.tokens import Bearer, TokenScope
 from models.admin.unknown_names import budget_note
 from models.db.database import transaction
 from models.jobs.budget_waits import count_by_budget, count_over_limit
-from models.jobs.queue import Blocked, next_waiting, wake_deferred
+from models.jobs.queue import Blocked, next_waiting, wake_deferred, wake_over_limit
 from models.money.budgets import (
     Balance,
     find_balances,
@@ -197,7 +197,7 @@ class BudgetResource(Resource):
             self._apply(change, initiator, now)
             after = self._find_balance(change.key, now)
         if after is not None and after.largest_job is not None:
-            wake_deferred(now, above=after.largest_job)  # They were promised the next reset.
+            wake_over_limit(change.key, after.largest_job, now)  # They were promised the next reset.
         return change.key, _was_raised(change.key, before, after) or self._may_override_default(change.key, now)
 
     def _find_balance(self, key: BudgetKey, now: datetime) -> Balance | None:

@@ -80,3 +80,19 @@ def test_the_python_client_does_not_advise_waiting(site, job_id):
         client.wait(job_id, timeout=0.01)
     assert raised.value.job.needs_higher_limit
     assert "wait longer" not in str(raised.value).lower()
+
+
+@pytest.mark.parametrize("budget", ["user:bob/day", "tenant:acme/day", "token:other/month"])
+def test_a_low_limit_does_not_wake_the_jobs_that_it_does_not_apply_to(site, job_id, budget):
+    due_at = run(site, job_id)["due_at"]
+    as_admin(site, "PUT", json={"budget": budget, "limit_credits": 1})
+    assert site.http.get(f"/v1/documents/{job_id}").json()["due_at"] == due_at
+
+
+@pytest.mark.parametrize("budget", ["user:bob/day", "each-user/day"])
+def test_it_says_at_once_that_only_a_higher_limit_for_its_user_helps(site, budget):
+    daily_budget(site, 5)
+    run(site, submit(site, 3))
+    job_id = run(site, submit(site, 4, user_id="bob"))["job_id"]
+    change(site, budget=budget, limit_credits=3)
+    assert promise_of(site, job_id) == "higher limit"
