@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from domain.errors import FAILURES_BEFORE_PARSING, NotFound, RequestConflict
+from domain.errors import FAILURES_BEFORE_PARSING, NotFound, RequestConflict, StoreUnavailable, Waiting
 from domain.job.document_extensions import has_document_extension
 from domain.job.fallback import has_mock_pages
 from domain.job.states import JobState
@@ -60,6 +60,8 @@ def offers_purchase(dependencies: Dependencies, last: Job) -> bool:
         check_offer(dependencies, last, is_purchase=True)
     except RequestConflict:
         return False
+    except (StoreUnavailable, Waiting):
+        return False  # The file cannot be checked now, and the rest of the page does not need it.
     return True
 
 

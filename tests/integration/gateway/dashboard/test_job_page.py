@@ -3,13 +3,16 @@
 import io
 import re
 from html import unescape
+from unittest.mock import Mock
 
 import pytest
 from PIL import Image
 
+from domain.errors import StoreUnavailable
 from domain.job.documents import ParsedPage
 from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
+from models.storage.store import Store
 from models.tables import Job
 from tests.support.dashboard_visitor import Visitor
 from tests.support.gateway_harness import complete, uuid_of
@@ -163,3 +166,12 @@ def test_job_without_its_original_still_shows_its_result(site, reader):
     page = reader.get(f"/dashboard/jobs/{job_id}")
     assert (shown_pages(page), "/original" in page.text) == ([1, 2], False)
     assert reader.get(f"/dashboard/jobs/{job_id}/original").status_code == 404
+
+
+def test_a_local_jobs_page_is_shown_while_the_store_is_unavailable(site, monkeypatch):
+    job_id = run(site, submit(site, b"Notes", name="notes.txt", keep_local="true"))["job_id"]
+    visitor = Visitor(site.gateway)
+    with visitor.http:
+        visitor.log_in(site.gateway.token(TokenScope.SUBMIT))
+        monkeypatch.setattr(Store, "open", Mock(side_effect=StoreUnavailable("The store does not respond.")))
+        assert visitor.http.get(f"/dashboard/jobs/{job_id}").status_code == 200
