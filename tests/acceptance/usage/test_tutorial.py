@@ -35,8 +35,11 @@ def checkout(folder: Path) -> None:
 
 
 def test_tutorial_commands_work_as_documented(tmp_path: Path) -> None:
-    """On ports that are free."""
+    """On ports that are free, and after the README's command that keeps the letter local."""
     checkout(tmp_path)
+    with_home = ("env", f"XDG_STATE_HOME={tmp_path / 'state'}")
+    [keep_local] = re.findall(r"^\S+ parse .* --mode local$", (ROOT / "README.md").read_text(), re.MULTILINE)
+    assert run_in(tmp_path, *with_home, *keep_local.split()).returncode == 0
     port, own_port = str(free_port()), str(free_port())
     text = (ROOT / "docs" / "guides" / "tutorial.md").read_text().replace("scripts/demo", ".venv/bin/parsegate demo")
     text = text.replace(ADDRESS, f"127.0.0.1:{port}").replace("127.0.0.1:8001", f"127.0.0.1:{own_port}")
@@ -55,8 +58,10 @@ def test_tutorial_commands_work_as_documented(tmp_path: Path) -> None:
                 own = stack.enter_context(Program(*command, folder=tmp_path, environment=service, executable="bash"))
                 own.ready_url()
                 continue
-            done = run_in(tmp_path, "bash", "-eu", "-c", commands)
+            done = run_in(tmp_path, *with_home, "bash", "-eu", "-c", commands)
             assert (done.returncode != 0) == (kind == "fails"), f"{commands}\n{done.stdout}\n{done.stderr}"
+            if "submit parsegate/samples/policy-letter.pdf" in commands:
+                assert "real (simulated)" in done.stdout
             if "--upload-file" in commands:
                 job = f"http://127.0.0.1:{own_port}/documents/{json.loads(done.stdout)['job_id']}"
                 until(partial(page_contains, job, "HH-204-7781"), 30)
