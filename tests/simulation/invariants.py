@@ -88,6 +88,8 @@ class Invariants:
     def _check_reserved_on_its_day(self, made: ProviderJob) -> None:
         attempt_id = UUID(made.user_metadata["parsegate_attempt"])
         [attempt] = _SUBMITTED.rows(attempt_id)
+        if attempt.submitted_at is None:
+            raise InvariantViolation(f"{made.job_id} was sent before its attempt was claimed")
         day = attempt.submitted_at.date().isoformat()
         if day not in {entry.window_name for entry in _ENTRIES.rows(attempt_id)}:
             raise InvariantViolation(f"{made.job_id} was sent on {day} without a reservation for that day")
