@@ -81,6 +81,18 @@ def test_status_leads_to_every_waiting_job_and_fallback_result(visit, capture):
     capture(page, "status-pages")
 
 
+def test_a_later_page_of_status_stays_when_it_refreshes(visit):
+    for number in range(22):
+        complete_job(create_job(NOON, filename=f"fallback-{number}.pdf"), NOON, local=1)
+    Job.update(provenance="mock", in_local_mode=False).execute()
+    for number in range(53):
+        postpone(create_job(NOON, filename=f"waiting-{number}.pdf"), NOON, message="The provider returned HTTP 503.")
+    page = open_page(visit, "service?fallbacks_page=2&waiting_page=2")
+    postpone(create_job(NOON, filename="later.pdf"), NOON, message="The provider returned HTTP 503.")
+    expect(page.locator("#waiting .file")).to_have_count(4, timeout=15_000)
+    expect(page.locator("#fallbacks .file")).to_have_count(2)
+
+
 def test_every_rejected_webhook_can_be_reached(visit):
     route = "/webhooks/llamaparse/{job_id}"
     record_rejections([Rejection(NOON, route, "signature_wrong", f"job-{number}", []) for number in range(101)])
