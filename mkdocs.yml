@@ -54,6 +54,7 @@ nav:
       - operate.md
       - recover.md
       - upgrade.md
+      - upgrade-from-older.md
       - move-to-postgresql.md
       - security.md
   - Look-up:
