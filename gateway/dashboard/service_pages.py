@@ -105,7 +105,7 @@ class ServicePage(Page):
         now = server_now()
         limits = list_limits(configured_limits(self._settings), now)
         waiting_page = Paging(req, "waiting", MAX_WAITING).read(
-            lambda limit: list_waiting_jobs(limit, viewer.reach, limits)
+            lambda limit: list_waiting_jobs(limit, viewer.reach, limits, now=formatter.now, zone=formatter.zone)
         )
         waiting = waiting_page.rows
         visible = list_jobs(JobFilter(job_ids=[each.job_id for each in waiting]), MAX_WAITING)
@@ -132,7 +132,7 @@ class ServicePage(Page):
             ],
             "limits": [LimitView.from_status(each) for each in limits],
             "waiting": [
-                (_with_budget_cause(each, job), job.document.filename, formatter.time(each.at) if each.at else "")
+                (_with_budget_cause(each, job), job.document.filename, formatter.time(each.at) if each.at else "None")
                 for each in waiting
                 if (job := jobs.get(each.job_id))
             ],

@@ -19,6 +19,7 @@ from domain.ratelimit.policy import EndpointGroup, Limits, describe_rate
 from domain.reach import EVERYTHING, Reach
 from domain.settings import Rate
 from models.db.database import reading
+from models.jobs.budget_waits import needs_higher_limit
 from models.jobs.queue import waiting_jobs
 from models.jobs.visibility import within
 from models.ratelimit.breakers import load_breaker
@@ -80,7 +81,7 @@ class WaitingJob:
 
     Args:
         limit: the name of a rate limit, ``admission`` (fair queue or budget), ``twin`` (a duplicate job) or ``retry``.
-        at: when the job is next due.
+        at: when the job is next due. None if only a higher limit can start it.
         cause: a `HoldUp`, or else `limit`.
     """
 
@@ -91,7 +92,9 @@ class WaitingJob:
     cause: str
 
 
-def list_waiting_jobs(limit: int, reach: Reach = EVERYTHING, statuses: Sequence[LimitStatus] = ()) -> list[WaitingJob]:
+def list_waiting_jobs(
+    limit: int, reach: Reach = EVERYTHING, statuses: Sequence[LimitStatus] = (), *, now: datetime, zone: ZoneInfo
+) -> list[WaitingJob]:
     """List up to `limit` waiting jobs: first those waiting for a permit, then for admission, then for a duplicate or a
     retry. `statuses`, from `list_limits`, give their causes.
     """
@@ -115,7 +118,8 @@ def list_waiting_jobs(limit: int, reach: Reach = EVERYTHING, statuses: Sequence[
             found.append(WaitingJob(job_id, name, at, why, causes.get(name) or name))
         for job in jobs.limit(limit - len(found)):
             cause: str = HoldUp.CREDITS if job.waits_for == ACCOUNT else ADMISSION
-            found.append(WaitingJob(job.job_id, ADMISSION, job.due_at, job.message or NEXT_PASS, cause))
+            next_try_at = None if needs_higher_limit(job, now, zone) else job.due_at
+            found.append(WaitingJob(job.job_id, ADMISSION, next_try_at, job.message or NEXT_PASS, cause))
         for job in others.limit(limit - len(found)):
             name = "retry" if job.leader_job_id is None else "twin"
             cause = stoppage if stoppage and job.state == JobState.RESERVED else name

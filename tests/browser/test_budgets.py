@@ -125,3 +125,26 @@ def test_a_job_that_exceeds_a_lowered_limit_is_promised_no_reset(visit, capture)
     card.get_by_role("link", name="Edit").click()
     expect(page.locator("main")).to_contain_text("is rejected")
     capture(page, f"over-limit-budget-{page.viewport_size['width']}")
+
+
+def wait_for_budget(name, estimate, **job_fields):
+    job = create_job(NOON, **job_fields)
+    defer(job, NOON + timedelta(hours=9), waits_for=name)
+    Job.update(estimate=estimate).where(Job.job_id == job.job_id).execute()
+
+
+@SCREENS
+@pytest.mark.parametrize("gateway", [PAID], indirect=True)
+def test_only_a_job_that_a_reset_can_start_has_a_next_try(visit, capture):
+    wait_for_budget("tenant:acme/day", 5000, tenant="acme", filename="large.pdf")
+    wait_for_budget("tenant:acme/day", 3000, tenant="acme", filename="small.pdf")
+    set_budget(parse_budget_key("tenant:acme"), Millicredits(4000), initiator="test", now=NOON, zone=BERLIN)
+
+    page = open_page(visit, "service")
+    rows = page.locator("#waiting tbody tr")
+    expect(rows.filter(has_text="large.pdf").locator("[data-label='Next try']")).to_have_text("None")
+    expect(rows.filter(has_text="small.pdf").locator("[data-label='Next try']")).to_have_text("23:20 CET")
+    capture(page, "no-next-try")
+    headers = {"Authorization": f"Bearer {visit.gateway.token(TokenScope.ADMIN)}"}
+    waiting = page.request.get(f"{visit.gateway.url}/v1/limits", headers=headers).json()["waiting"]
+    assert sorted(job["at"] is None for job in waiting) == [False, True]

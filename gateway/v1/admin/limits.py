@@ -118,7 +118,7 @@ class WaitingJobResponse(ResponseModel):
 
     job_id: Id
     limit: str
-    at: Time | None
+    at: Time | None = Field(description="When it is tried next. Null if only a higher budget limit can start it.")
     why: str
     cause: str = Field(
         description="What it waits for: `outage`, `key_rejected`, `provider_pause`, `credits`, `hourly`, `in_flight`, "
@@ -186,7 +186,8 @@ class LimitsResource(Resource):
 
     def _list_limits(self, bearer: Bearer, max_waiting: int) -> LimitsResponse:
         views = list_limits(self._limiter.limits, server_now())
-        waiting = list_waiting_jobs(max_waiting, bearer.reach, views)
+        zone = self._settings.budget_timezone
+        waiting = list_waiting_jobs(max_waiting, bearer.reach, views, now=self._clock(), zone=zone)
         values = {view.name: _effective_value(view) for view in views}
         return LimitsResponse(
             parse=values["parse"],
