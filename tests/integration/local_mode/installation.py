@@ -59,6 +59,14 @@ def write(path, pages=2):
     return sha256_of(path)
 
 
+def write_long_page(path):
+    """Write a web page that the provider counts as eight pages. Its estimate is lower, since that skips pictures."""
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    pages = [f"<p>url(data:image/png;base64,{uuid4().hex * 80})" for _ in range(8)]
+    Path(path).write_text("\n".join([*pages, "<p>The end"]))
+    return sha256_of(path)
+
+
 def sha256_of(path):
     return hashlib.sha256(Path(path).read_bytes()).hexdigest()
 

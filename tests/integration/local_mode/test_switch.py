@@ -1,5 +1,7 @@
 """``mode set local`` stops the uploads that were asked for before it, and no others."""
 
+from pathlib import Path
+
 import httpx
 import pytest
 
@@ -7,7 +9,15 @@ from domain.job.states import JobState
 from models.tables import Job
 from parsegate.cli.parse.jobs import runner
 from tests.integration.local_mode import ways_in
-from tests.integration.local_mode.installation import CREDITS, LIVE, LOCAL, PAGE_CREDITS, is_paid, write
+from tests.integration.local_mode.installation import (
+    CREDITS,
+    LIVE,
+    LOCAL,
+    PAGE_CREDITS,
+    is_paid,
+    write,
+    write_long_page,
+)
 
 
 def submit_waiting(site, name, *arguments):
@@ -121,6 +131,27 @@ def test_the_switch_stops_a_running_command_until_that_is_repeated(site, monkeyp
 
     site.command(*arguments)
     site.assert_bought(*contents)
+
+
+@pytest.mark.parametrize("flag", ["--upload-local", "--mode=real"])
+def test_parse_buys_the_rest_of_a_document_that_the_switch_cut_short_only_with_a_flag(any_site, flag):
+    site = any_site
+    write_long_page("in/a.html")
+    with site.budget(5 * PAGE_CREDITS):
+        assert "1 deferred" in site.parse(status=1).output
+        site.set_mode("mock")
+        site.run_one_round()
+        site.finish_jobs()
+        site.parse(status=1)
+        site.set_mode("real")
+
+    plain = site.parse(status=1)
+    assert ("--upload-local" in plain.output, "budget" in plain.output) == (True, False)
+    assert (len(site.jobs()), site.bill) == (1, 5 * PAGE_CREDITS)
+
+    site.parse(flag)
+    assert ("The end" in Path("out/a.md").read_text(), site.bill) == (True, 8 * PAGE_CREDITS)
+    assert "1 unchanged" in site.parse().output
 
 
 def test_the_setting_is_no_switch(site):

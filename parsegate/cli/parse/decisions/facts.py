@@ -34,6 +34,8 @@ class Run:
     """The input must not be uploaded. `origin` is then the local parser, so no rule asks for the provider."""
     is_kept_local: bool = False
     """The run uses the provider, but local mode was chosen for the input earlier. `origin` is the local parser too."""
+    uploads_local: bool = False
+    """``--upload-local`` or ``--mode real``."""
     is_non_document: bool = False
     """The input is no document, and this run does not send it. `origin` is the local parser too."""
     sends_any_file: bool = False

@@ -29,6 +29,8 @@ def fill_gaps(entry: Entry, run: Run, facts: Facts) -> Decision:
 
 def wants_missing_pages(job: Job, run: Run) -> bool:
     """Whether this run pays for the pages that the job's result lacks."""
+    if job.is_kept_local and not run.uploads_local:
+        return False  # Its retry would stay local too.
     is_truncated = job.truncated and bool(job.remaining_pages)
     is_wanted = is_truncated or (run.retry_all and bool(job.failed_pages))
     return is_wanted and run.origin != Origin.LOCAL_PARSER

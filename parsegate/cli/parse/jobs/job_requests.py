@@ -91,6 +91,7 @@ class Jobs:
             verifies_pages=server.verifies_pages,
             local_version=server.local_version,
             is_local_only=False,
+            uploads_local=server.mode.uploads_local,
             sends_any_file="documents_only" not in fields,
             server_mode=server.active_mode,
         )
@@ -234,7 +235,7 @@ class Jobs:
         keeps_result = decision.result is not None
         self.writer.check(task.entry)
         self._manifest.add_request(decision.job.job_id, task.entry)
-        flags = self._retry_flags(task, decision.job)
+        flags = self._retry_flags(task, decision.job, decision.result)
         try:
             retry = self._server.client.retry(decision.job.job_id, request_id=new_command_id(), **flags)
         except Conflict as error:
@@ -244,13 +245,15 @@ class Jobs:
         task.is_new = True
         return self._collect(task, retry.job_id, keeps_result=keeps_result)
 
-    def _retry_flags(self, task: Task, job: Job) -> dict[str, Any]:
+    def _retry_flags(self, task: Task, job: Job, result: Job | None) -> dict[str, Any]:
         """What a retry says about local mode, so that the server does what the quote said."""
         run = self._run_for(task)
         if run.origin != Origin.LOCAL_PARSER:
             lists = (self._manifest.local_choices, self._manifest.local_guesses)
-            is_chosen = any(files.has(task.entry.source, task.entry.content) for files in lists)
-            flags: dict[str, Any] = {"upload_local": True} if is_chosen and self._server.mode.uploads_local else {}
+            is_listed = any(files.has(task.entry.source, task.entry.content) for files in lists)
+            # A result with some paid pages takes its file off the lists, although the rest has stayed local.
+            is_chosen = is_listed or (result is not None and result.is_kept_local)
+            flags: dict[str, Any] = {"upload_local": True} if is_chosen and run.uploads_local else {}
             if self._server.mode.given in PROVIDER_MODES and job.mode in PROVIDER_MODES:
                 flags["mode"] = job.mode  # The run asks for the provider again, also after a switch to local mode.
             return flags
@@ -325,6 +328,7 @@ class Jobs:
         entry.remaining_pages = job.remaining_pages if job.truncated else None
         note_version(entry, job, self._server.local_version)
         task.renewal_warning = OUTDATED_WARNING if job.is_outdated else None
+        task.is_rest_kept_local = job.is_kept_local and job.paid_pages > 0 and not task.is_local_only
         entry.parsed_pages = job.parsed_pages or 0
         entry.is_all_local = job.is_all_local
         entry.provenance = job.provenance

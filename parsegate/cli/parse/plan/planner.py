@@ -54,6 +54,7 @@ class Task:
         is_new: no earlier run saw its job finish, so its cost counts in this one.
         is_renewal_free: see `Facts`. It is found out once, for the plan, because that classifies the pages.
         renewal_warning: says that its result is outdated. It is shown, but not recorded.
+        is_rest_kept_local: its result has paid pages, and local mode has kept the others from the provider.
         ocr_pages: how many pages OCR read, of a result that this run wrote.
     """
 
@@ -71,6 +72,7 @@ class Task:
     is_new: bool = False
     is_renewal_free: bool = False
     renewal_warning: str | None = None
+    is_rest_kept_local: bool = False
     ocr_pages: int = 0
 
     @property
@@ -82,13 +84,26 @@ class Task:
     def shown_entry(self) -> Entry:
         """The entry with every warning that the run reports."""
         warnings = list(self.entry.warnings)
-        if self.keeps_truncated_source():
-            advice_to_retry = remaining_pages_warning(PageSet.parse(self.entry.remaining_pages))
+        remaining_pages = self.entry.remaining_pages
+        if (advice := self._advice_instead_of_retry()) is not None:
+            advice_to_retry = remaining_pages_warning(PageSet.parse(remaining_pages))
             warnings = [warning for warning in warnings if warning != advice_to_retry]
-            warnings.append(TRUNCATED_SOURCE_WARNING)
+            warnings.append(advice)
+            remaining_pages = None  # Or the summary would advise another run with more budget.
         if self.renewal_warning is not None:
             warnings.append(self.renewal_warning)
-        return replace(self.entry, warnings=warnings)
+        return replace(self.entry, warnings=warnings, remaining_pages=remaining_pages)
+
+    def _advice_instead_of_retry(self) -> str | None:
+        """The warning for a truncated result whose rest a plain run does not buy."""
+        if self.keeps_truncated_source():
+            return TRUNCATED_SOURCE_WARNING
+        if self.is_rest_kept_local and self.entry.remaining_pages:
+            missing = PageSet.parse(self.entry.remaining_pages).describe_with_noun()
+            return (
+                f"The result is truncated: local mode stopped it before {missing}. To buy the rest, add --upload-local."
+            )
+        return None
 
     def keeps_truncated_source(self) -> bool:
         """Whether its result is a part of the raw source of encoded text, whose rest this run does not buy."""
