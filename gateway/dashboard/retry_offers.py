@@ -7,7 +7,9 @@ from typing import Final
 from domain.errors import FAILURES_BEFORE_PARSING, NotFound, RequestConflict, StoreUnavailable, Waiting
 from domain.job.document_extensions import has_document_extension
 from domain.job.fallback import has_mock_pages
+from domain.job.local_only import has_local_only_tag
 from domain.job.states import JobState
+from gateway.dashboard.words.labels import counted
 from gateway.dependencies import Dependencies
 from gateway.v1.documents.redo_candidates import is_never_uploaded
 from models.jobs.local_choices import check_not_tagged, jobs_of_submission, mode_kept_by_retry
@@ -35,6 +37,16 @@ def has_pages_to_buy(last: Job) -> bool:
         return last.state == JobState.COMPLETED and has_mock_pages(last)
     was_local = any(job.is_kept_local or has_mock_pages(job) for job in jobs_of_submission(last))
     return was_local or mode_kept_by_retry(last, last) is not None
+
+
+def describe_routed_pages(job: Job) -> str | None:
+    """Say how to buy the pages that routing kept local, if a result has any that may be bought. No retry buys them."""
+    if job.state != JobState.COMPLETED or not job.local_pages or has_local_only_tag(job.tags):
+        return None
+    return (
+        f"Routing parsed {counted(job.local_pages, 'page')} locally. To buy the free pages, upload the file again on "
+        "the same tier, and choose to pay for “Every page”."
+    )
 
 
 def check_offer(dependencies: Dependencies, last: Job, *, is_purchase: bool) -> None:

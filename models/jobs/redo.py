@@ -283,7 +283,10 @@ def check_retryable(job: Job, flags: LocalFlags = NO_FLAGS) -> None:
     can_upload = flags.upload_local and _has_pages_to_upload(job)
     if job.state not in WITHOUT_RESULT and not can_improve and not can_upload:
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
-        raise RequestConflict(f"The job {problem}, so there is nothing to retry.", reason="nothing_to_retry")
+        message = f"The job {problem}, so there is nothing to retry."
+        if flags.upload_local and job.state == JobState.COMPLETED and job.local_pages:
+            message += " To buy the pages that routing kept local, submit the file again with the routing 'provider'."
+        raise RequestConflict(message, reason="nothing_to_retry")
     if job.reason in REFUSED_SUBMISSIONS:
         raise RequestConflict(
             "The submit message was refused and cannot be retried. Fix it and submit it again.",

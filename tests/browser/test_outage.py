@@ -106,7 +106,7 @@ def test_fallback_results_are_counted_until_they_are_redone(site, page, capture)
     capture(page, "fallbacks")
     page.locator("#fallbacks").get_by_role("link").first.click()
     page.get_by_role("button", name="Parse with LlamaParse").click()
-    page.get_by_role("button", name="Retry and pay").click()
+    page.get_by_role("button", name="Parse and pay").click()
     expect(page.locator(".notice[role=status]")).to_be_visible()
 
     page.goto("/dashboard/service")

@@ -12,6 +12,7 @@ from tests.support.browser_cases import NARROW, WIDE
 from tests.support.gateway_harness import uuid_of
 from tests.support.provider.scenarios import advance
 from tests.support.provider.simulator_control import make_pdf
+from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.serving_site import site_of
 
 __all__ = ["simulator"]
@@ -121,3 +122,77 @@ def test_a_protected_pdf_has_advice_and_no_retry(site, page):
 
     expect(page.locator(".when")).to_contain_text("Remove the password")
     expect(page.get_by_role("button", name="Retry")).to_have_count(0)
+
+
+def buy_all(page):
+    page.goto("/dashboard/jobs")
+    page.get_by_label("Select all").check()
+    page.get_by_role("button", name="Parse with LlamaParse").click()
+
+
+def test_the_review_prices_identical_files_once(site, page, capture):
+    content = make_pdf(site.folder / "a.pdf", ["One.", "Two.", "Three."]).read_bytes()
+    data = {"tier": "cost_effective", "keep_local": "true"}
+    for name in ("a.pdf", "copy.pdf"):
+        site.http.post("/v1/documents", files={"file": (name, content)}, data=data).raise_for_status()
+    submit(site, "other.pdf", keep_local="true")
+    for job in list(Job.select()):
+        site.world.run_until(job)
+
+    buy_all(page)
+    expect(page.locator("#cost")).to_contain_text(" 18 credits.")
+    expect(page.get_by_role("row").filter(has_text="Duplicate")).to_contain_text("Free")
+    capture(page, "buy-duplicates")
+    page.get_by_role("button", name="Parse 3 jobs").click()
+    expect(page.get_by_role("heading", name="3 jobs submitted")).to_be_visible()
+
+    bought = list(Job.select().where(Job.redoes.is_null(False)))
+    assert sum(site.world.run_until(job).cost for job in bought) == 18_000
+
+
+def test_a_purchase_is_no_retry_and_the_old_job_shows_what_the_result_cost(site, page, capture):
+    job = site.world.run_until(submit(site, "a.pdf", keep_local="true"))
+    page.goto(f"/dashboard/jobs/{job.job_id}")
+    page.get_by_role("button", name="Parse with LlamaParse").click()
+    page.get_by_role("button", name="Parse and pay").click()
+    page.wait_for_url("**/jobs/*done=*")
+    page.goto("/dashboard")  # The job's page would reload itself.
+    site.world.run_until(Job.get(Job.redoes == job.job_id))
+
+    page.goto(f"/dashboard/jobs/{job.job_id}")
+
+    expect(page.locator(".summary div", has_text="Cost of this job")).to_contain_text("0 credits")
+    expect(page.locator("#later-cost")).to_contain_text("9 credits")
+    capture(page, "bought-old-job")
+
+
+def test_a_routed_result_says_how_to_buy_its_free_pages(site, page, capture):
+    path = site.folder / "mixed.pdf"
+    path.write_bytes(mixed_pdf("Tpp"))
+    data = {"tier": "cost_effective", "routing": "auto"}
+    response = site.http.post("/v1/documents", files={"file": (path.name, path.read_bytes())}, data=data)
+    job = site.world.run_until(get_job(uuid_of(response.json()["job_id"])))
+    assert (job.local_pages, job.cost) == (2, 3000)
+    refusal = site.http.post(f"/v1/documents/{job.job_id}/retry", json={"upload_local": True})
+    assert "routing 'provider'" in refusal.json()["detail"]
+
+    buy_all(page)
+    expect(page.locator(".empty")).to_contain_text("Every page")
+    page.goto("/dashboard/jobs")
+    page.get_by_label("Select mixed.pdf").check()
+    page.get_by_role("button", name="Parse with LlamaParse").click()
+    expect(page.locator(".outcomes")).to_contain_text("Every page")
+    capture(page, "buy-routed")
+    page.get_by_role("link", name="mixed.pdf").click()
+    expect(page.locator("#routed")).to_contain_text("2 pages")
+    capture(page, "routed-job")
+
+    page.goto("/dashboard/upload")
+    page.set_input_files("#file", path)
+    page.get_by_label("Tier").select_option("cost_effective")
+    page.get_by_label("Pay for").select_option(label="Every page")
+    page.get_by_role("button", name="Upload and parse").click()
+    page.wait_for_url("**/jobs/*done=*")
+    page.goto("/dashboard")
+    bought = site.world.run_until(Job.get(Job.job_id != job.job_id))
+    assert (bought.local_pages, bought.paid_pages, bought.cost) == (0, 3, 6000)

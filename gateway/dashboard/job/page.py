@@ -27,7 +27,7 @@ from gateway.dashboard.job.timeline import load_timeline
 from gateway.dashboard.job.viewer import read_view, render_pages
 from gateway.dashboard.job_view import JOBS_PATH, JobView, provenance_style, provenance_words
 from gateway.dashboard.money import Formatter, Viewer
-from gateway.dashboard.retry_offers import offers_purchase, would_fail_again
+from gateway.dashboard.retry_offers import describe_routed_pages, offers_purchase, would_fail_again
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -130,6 +130,8 @@ class JobPage(Page):
             "has_user": job.document.user_id != NO_USER,
             "is_final": state in FINAL,
             "estimate": None if job.estimate is None else formatter.priced_for(job).amount(job.estimate),
+            "later_cost": None if source.job_id == job.job_id else formatter.priced_for(source).amount(source.cost),
+            "routed_note": describe_routed_pages(source) if may_change else None,
             "provenance": source.provenance if shows_result(source) else None,
             "provenance_words": partial(provenance_words, job=source),
             "provenance_style": partial(provenance_style, job=source),

@@ -22,7 +22,7 @@ from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
 from gateway.dashboard.joblist.retries import ALREADY_RETRIED, Candidate, review_context
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.money import Formatter, Viewer
-from gateway.dashboard.retry_offers import check_offer, has_pages_to_buy
+from gateway.dashboard.retry_offers import check_offer, describe_routed_pages, has_pages_to_buy
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -181,7 +181,7 @@ def _check_eligible(action: Action, job: Job) -> None:
         return
     if action is Action.BUY:
         if not has_pages_to_buy(job):
-            raise RequestConflict("The job has no local result to replace.")
+            raise RequestConflict(describe_routed_pages(job) or "The job has no local result to replace.")
         return
     check_retryable(job)
     # It was probably selected along with the failed jobs, and the retry of a fallback would upload it.

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from domain.money.shared_purchases import mark_duplicates
 from domain.settings import Mode
 from gateway.dashboard.job_view import describe_message
 from gateway.dashboard.money import Amount, Formatter
@@ -22,6 +23,7 @@ class Candidate:
     Attributes:
         cost: None if it is not known.
         only_if_local: the review promises local mode, so the retry must be refused if the mode changes meanwhile.
+        is_duplicate: an earlier candidate buys the same pages, so this one is free.
     """
 
     job: Job
@@ -29,6 +31,7 @@ class Candidate:
     cost: Amount | None = None
     is_uploaded: bool = False
     only_if_local: bool = False
+    is_duplicate: bool = False
 
     @property
     def message(self) -> str | None:
@@ -37,20 +40,22 @@ class Candidate:
 
 def review_context(quotes: Sequence[RetryQuote], formatter: Formatter) -> dict[str, Any]:
     """Build the variables of ``joblist/retry_cost.html``."""
+    marked = list(mark_duplicates(quotes, lambda quote: quote.purchase_key))
     return {
-        "candidates": [_candidate(quote, formatter) for quote in quotes],
-        "total": formatter.amount(sum(quote.amount or 0 for quote in quotes)),
+        "candidates": [_candidate(quote, formatter, is_duplicate=is_duplicate) for quote, is_duplicate in marked],
+        "total": formatter.amount(sum(quote.amount or 0 for quote, is_duplicate in marked if not is_duplicate)),
         "price_notes": list(dict.fromkeys(note for quote in quotes for note in quote.price_notes)),
         "fallback_notes": list(dict.fromkeys(quote.fallback_note for quote in quotes if quote.fallback_note)),
         "rate": formatter.settings.prices_at(formatter.now).rate,
     }
 
 
-def _candidate(quote: RetryQuote, formatter: Formatter) -> Candidate:
+def _candidate(quote: RetryQuote, formatter: Formatter, *, is_duplicate: bool) -> Candidate:
     return Candidate(
         job=quote.plan.last,
         tier=quote.plan.tier,
         cost=None if quote.amount is None else formatter.amount(quote.amount),
         is_uploaded=quote.is_uploaded,
         only_if_local=quote.mode is Mode.LOCAL,
+        is_duplicate=is_duplicate,
     )

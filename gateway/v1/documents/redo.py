@@ -24,6 +24,7 @@ from domain.money.amounts import Millicredits, to_credits, to_usd
 from domain.money.budgets import BudgetKey, applicable_budgets
 from domain.money.page_limits import PagePlan, replan_again
 from domain.money.prices import Prices
+from domain.money.shared_purchases import mark_duplicates
 from domain.money.upper_bounds import covers_job
 from domain.settings import Mode
 from domain.time_ranges import BOUND_HINT, parse_bound
@@ -47,6 +48,7 @@ from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from gateway.v1.money.rate import AssumedRate
 from models.admin.runtime_settings import read_flags
 from models.admin.tokens import Bearer, TokenScope
+from models.jobs.purchases import purchase_key
 from models.jobs.redo import RedoSelection, create_redo, redoable_pages
 from models.money.budgets import find_balances
 from models.tables import Job
@@ -118,7 +120,7 @@ class RedoDocument(ResponseModel):
 class RedoResponse(AssumedRate):
     """The price and the jobs created. `more` is true if further documents remain.
 
-    Unless `is_upper_bound` is true, the jobs can cost more.
+    Identical files are priced once. Unless `is_upper_bound` is true, the jobs can cost more.
     """
 
     documents: int
@@ -209,9 +211,11 @@ class Redo(Resource):
         now = self._clock()
         prices = self._settings.prices_at(now)
         priced = [(job, plan) for job in found if (plan := _plan(job, prices)) is not None]
-        plans = [plan for _, plan in priced]
+        marked = mark_duplicates(priced, lambda pair: self._purchase_key(pair[0]))
+        paying = [pair for pair, is_duplicate in marked if not is_duplicate]
+        plans = [plan for _, plan in paying]
         needed = Counter[BudgetKey]()
-        for job, plan in priced:
+        for job, plan in paying:
             minimum = plan.amount(plan.minimum)
             needed.update(dict.fromkeys(applicable_budgets(job.tenant, job.document.given_user_id, job.token), minimum))
         total = Millicredits(sum(plan.amount(plan.wanted) for plan in plans))
@@ -231,6 +235,9 @@ class Redo(Resource):
             fits=fits,
             files=[RedoDocument.from_job(job) for job in found],
         )
+
+    def _purchase_key(self, job: Job) -> str | None:
+        return purchase_key(job, redoable_pages(job), self._settings, tier=job.tier, is_private=job.is_private)
 
 
 def _may_lack_base64(job: Job) -> bool:

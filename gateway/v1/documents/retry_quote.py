@@ -34,6 +34,7 @@ from gateway.v1.money.rate import AssumedRate
 from models.admin.runtime_settings import mode_of_process
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.local_kinds import count_for_job
+from models.jobs.purchases import purchase_key
 from models.jobs.records import latest_job
 from models.jobs.redo import RetryPlan, plan_retry
 from models.ratelimit.breakers import list_breakers
@@ -48,6 +49,7 @@ class RetryQuote:
         mode: the one that it would run in.
         amount: None if the document's pages cannot be counted or priced yet.
         fallback_note: says why the local parser may stand in for the provider.
+        purchase_key: equal for retries that buy the same pages.
     """
 
     plan: RetryPlan
@@ -56,6 +58,7 @@ class RetryQuote:
     amount: Millicredits | None = ZERO
     may_cost_more: MayCostMore | None = None
     fallback_note: str | None = None
+    purchase_key: str | None = None
 
     @property
     def price_notes(self) -> list[str]:
@@ -76,6 +79,9 @@ class RetryQuoteResponse(AssumedRate):
     usd: Number | None = Field(description="The price, in dollars.")
     price_notes: list[str] = Field(description="What can add to the price, for people.")
     fallback_note: str | None = Field(description="Why the local parser may stand in for LlamaParse, for people.")
+    purchase_key: str | None = Field(
+        description="Equal for retries that buy the same pages. Only one of them pays, so add its price once."
+    )
     retried_as: Id | None = Field(description="The job that already retries this one. A retry would only return it.")
 
 
@@ -116,6 +122,7 @@ class RetryQuotes(Resource):
             usd=None if quote.amount is None else to_usd(quote.amount, prices.usd_per_credit),
             price_notes=quote.price_notes,
             fallback_note=quote.fallback_note,
+            purchase_key=quote.purchase_key,
             retried_as=last.job_id if quote.plan.is_repeat else None,
             **dict(AssumedRate.from_rate(prices.rate)),
         )
@@ -132,7 +139,18 @@ class RetryQuotes(Resource):
         quote = _price(plan, mode, self._settings.prices_at(await run_in(self._pool, self._clock)))
         if not quote.is_uploaded:
             return quote
-        return replace(quote, fallback_note=await run_in(self._pool, self._describe_fallback, plan, mode))
+        return replace(
+            quote,
+            fallback_note=await run_in(self._pool, self._describe_fallback, plan, mode),
+            purchase_key=self._purchase_key(quote, bearer),
+        )
+
+    def _purchase_key(self, quote: RetryQuote, bearer: Bearer) -> str | None:
+        plan = quote.plan
+        if quote.amount is None or plan.fetches_source:
+            return None
+        is_private = plan.last.is_private or bearer.is_private
+        return purchase_key(plan.last, plan.pages, self._settings, tier=plan.tier, is_private=is_private)
 
     def _describe_fallback(self, plan: RetryPlan, mode: Mode) -> str | None:
         if mode is Mode.HYBRID and any(each.is_outage for each in list_breakers(self._clock())):

@@ -9,6 +9,7 @@ from typing import Any, Final
 import click
 
 from domain.money.pricing import TIERS
+from domain.money.shared_purchases import mark_duplicates
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice, confirm
 from parsegate.cli.connection import call, connect
@@ -145,10 +146,17 @@ def _print_review(quotes: Mapping[str, Json]) -> None:
     uploads = {job_id: quote for job_id, quote in quotes.items() if quote["is_uploaded"]}
     if uploads:
         click.echo("To be uploaded to LlamaParse:", err=True)
-    for job_id, quote in uploads.items():
-        price = "price not known" if quote["credits"] is None else pluralize(quote["credits"], "credit")
+    purchases = []
+    for job_id, is_duplicate in mark_duplicates(uploads, lambda job_id: uploads[job_id].get("purchase_key")):
+        quote = uploads[job_id]
+        price = "a free duplicate" if is_duplicate else _describe_price(quote)
         click.echo(printable(f"  {quote['filename']} (job {job_id}, {price})"), err=True)
-    click.echo(_describe_cost(len(quotes), list(uploads.values())), err=True)
+        purchases.append({**quote, "credits": 0, "usd": 0} if is_duplicate else quote)
+    click.echo(_describe_cost(len(quotes), purchases), err=True)
+
+
+def _describe_price(quote: Json) -> str:
+    return "price not known" if quote["credits"] is None else pluralize(quote["credits"], "credit")
 
 
 def _describe_cost(jobs: int, uploads: Sequence[Json]) -> str:
