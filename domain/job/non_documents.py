@@ -1,8 +1,9 @@
 """The rule that a job with `documents_only` uploads nothing but a document, whatever its mode.
 
-A private key, a ``.json`` file and plain text under a name that is not a document's are often settings or secrets,
-which a command picks up with the documents around them. So are the databases and archives, of a type that no parser
-reads. `parsegate_local.file_types.non_documents` detects them, and `domain.job.local_kinds` has them parsed locally.
+A private key, text that holds one, a ``.json`` file and plain text under a name that is not a document's are often
+settings or secrets, which a command picks up with the documents around them. So are the databases and archives, of a
+type that no parser reads. `parsegate_local.file_types.non_documents` detects them, and `domain.job.local_kinds` has
+them parsed locally.
 """
 
 from __future__ import annotations
@@ -12,12 +13,19 @@ from typing import Final
 from domain.job.documents import NON_DOCUMENT
 from domain.job.rows import JobRow
 
-WHAT_IS_NO_DOCUMENT: Final = "a private key, JSON, or plain text under a name that is not a document's"
+WHAT_IS_NO_DOCUMENT: Final = (
+    "a private key, text that holds one, JSON, or plain text under a name that is not a document's"
+)
 HOW_TO_SEND: Final = "To send it to LlamaParse, name it as the only input, with --mode real."
 NON_DOCUMENT_WARNING: Final = (
     f"The file is parsed locally and is not uploaded, because it is {WHAT_IS_NO_DOCUMENT}. {HOW_TO_SEND}"
 )
-"""Keep the wording, because stored results have it."""
+_EARLIER_WARNING: Final = (
+    "The file is parsed locally and is not uploaded, because it is a private key, JSON, or plain text under a name "
+    "that is not a document's. To send it to LlamaParse, name it as the only input, with --mode real."
+)
+NON_DOCUMENT_WARNINGS: Final = frozenset({NON_DOCUMENT_WARNING, _EARLIER_WARNING})
+"""Every wording that a stored result may have."""
 NON_DOCUMENT_NOT_UPLOADED: Final = f"It was not uploaded, because it is {WHAT_IS_NO_DOCUMENT}. {HOW_TO_SEND}"
 """Ends a refusal."""
 UNKNOWN_TYPE_NOT_UPLOADED: Final = (

@@ -97,8 +97,8 @@ class Submission(BaseModel):
         keep_local: choose local mode. Unlike `mode`, it does not make a repeated request a different one.
         only_if_local: refuse the submission unless the server is in local mode, and keep the job local if it is.
         upload_local: if this repeats a document that was parsed in local mode, retry it with LlamaParse.
-        documents_only: in any mode, do not upload a private key, JSON, a sheet that the provider would cut, or plain
-            text or an unknown type under a name that is not a document's. The commands set it.
+        documents_only: in any mode, do not upload a private key, text that holds one, JSON, a sheet that the provider
+            would cut, or plain text or an unknown type under a name that is not a document's. The commands set it.
     """
 
     model_config = ConfigDict(extra="forbid", frozen=True, str_strip_whitespace=False)

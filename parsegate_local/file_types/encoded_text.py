@@ -39,7 +39,7 @@ def detect_encoded_text(content: BinaryIO, filename: str) -> bool:
 
     Mail and MHTML also count under the name of a Word or Excel file. Of a real one, only the first bytes are read.
     """
-    if not may_name_encoded_text(filename):
+    if not _may_name_encoded_text(filename):
         return False
     content.seek(0)
     head = content.read(HEAD_BYTES)
@@ -58,7 +58,7 @@ def detect_encoded_text(content: BinaryIO, filename: str) -> bool:
     return kind == "text" and not _OFFICE_XML.search(head) and _is_mostly_base64(content)
 
 
-def may_name_encoded_text(filename: str) -> bool:
+def _may_name_encoded_text(filename: str) -> bool:
     """False if a file with this name is uploaded whatever its content is."""
     may_name_mail = file_suffix(filename) in _MAIL_DOCUMENT_SUFFIXES | WORD_AND_EXCEL_SUFFIXES
     return may_name_mail or not has_document_extension(filename)

@@ -1,6 +1,6 @@
-"""Detects the files to which the rule in `domain.job.non_documents` applies. It does not search for secrets.
+"""Detects the files to which the rule in `domain.job.non_documents` applies. It finds no secrets but private keys.
 
-It reads a bounded amount and opens no archive itself, so it is safe outside the sandbox.
+It needs little memory and opens no archive itself, so it is safe outside the sandbox.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import BinaryIO, Final
 
 from domain.job.document_extensions import has_document_extension
+from parsegate_local.file_types.embedded_keys import holds_private_key
 from parsegate_local.file_types.file_kind import HEAD_BYTES, ZIP_MAGIC, file_kind, file_suffix
 from parsegate_local.file_types.private_keys import detect_private_key
 from parsegate_local.file_types.text_kind import is_html_export, is_office_xml
@@ -25,13 +26,13 @@ _NUMBERED_TYPES: Final = {".123": (b"\0\0\x02\0", b"\0\0\x1a\0"), ".602": (b"@CT
 
 
 def detect_non_document(content: BinaryIO, filename: str) -> bool:
-    """Whether a file is a private key, is named ``.json``, or is plain text under a name that is not a document's.
+    """Whether a file is a private key or text with one, is named ``.json``, or is plain text without a document's name.
 
     Under the name ``.key``, bytes in no known format count too, because that is what a raw key looks like.
     """
-    if has_json_name(filename) or detect_private_key(content):
+    if has_json_name(filename) or detect_private_key(content) or holds_private_key(content):
         return True
-    if not may_name_non_document(filename):
+    if not _may_name_non_document(filename):
         return False
     content.seek(0)
     if content.read(HEAD_BYTES).startswith((*ZIP_MAGIC, _RTF_MAGIC)):
@@ -67,6 +68,6 @@ def has_json_name(filename: str) -> bool:
     return file_suffix(filename) == _JSON_SUFFIX
 
 
-def may_name_non_document(filename: str) -> bool:
-    """False if a file with this name is a document, unless it is a private key."""
+def _may_name_non_document(filename: str) -> bool:
+    """False if a file with this name is a document, unless it is or holds a private key."""
     return file_suffix(filename) in {_JSON_SUFFIX, _KEY_SUFFIX} or not has_document_extension(filename)

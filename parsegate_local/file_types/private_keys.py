@@ -1,4 +1,4 @@
-"""Recognizes a file that is a private key. It does not search documents or settings for secrets.
+"""Recognizes a file that is a private key. `embedded_keys` finds one within other text.
 
 It reads a bounded amount and opens no archive, so it is safe outside the sandbox.
 """
@@ -29,9 +29,10 @@ _BINARY_STARTS: Final = (
     _DER_SEQUENCE + rb"\x02\x01\x03\x30",  # PKCS #12
     rb"(?:\x94.|\x95..|\xc5..?)[\x04-\x06]....[\x01\x11\x13\x16\x1b\x1c]",  # OpenPGP: packet, version, time, algorithm
 )
-_BINARY_KEY: Final = re.compile(b"|".join(_BINARY_STARTS), re.DOTALL)
+BINARY_KEY: Final = re.compile(b"|".join(_BINARY_STARTS), re.DOTALL)
 
-_KEY_LABEL: Final = r"-{4,5} ?BEGIN (?:[A-Z0-9 ]{0,30}PRIVATE KEY(?: BLOCK)?|OpenVPN Static key V1) ?-{4,5}"
+PEM_KEY_TYPE: Final = r"(?:[A-Z0-9 ]{0,30}PRIVATE KEY(?: BLOCK)?|OpenVPN Static key V1)"
+_KEY_LABEL: Final = r"-{4,5} ?BEGIN " + PEM_KEY_TYPE + r" ?-{4,5}"
 _PEM_START: Final = _KEY_LABEL + r"\s*+(?:[\w-]+: .*\n\s*+)*(?:\\n)?[A-Za-z0-9+/]{20}"
 """The label, any headers and the start of the key, which is longer than a word or a guide's placeholder."""
 _TEXT_STARTS: Final = (
@@ -52,7 +53,7 @@ _ANNOTATION: Final = re.compile(r"[\s#]|[\w-]+(?: [\w-]+){0,2} ?[:=]|(?:Bag|Key)
 def detect_private_key(content: BinaryIO) -> bool:
     """Whether a file's content is a private key, with or without a password."""
     raw = _read_candidate(content)
-    if _BINARY_KEY.match(raw):
+    if BINARY_KEY.match(raw):
         return True
     encoding = marked_encoding(raw) or detect_bomless_utf16(raw) or "ascii"
     text = raw.decode(encoding, errors="replace").replace("\r\n", "\n").replace("\r", "\n").strip()

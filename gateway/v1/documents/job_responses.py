@@ -126,9 +126,9 @@ class JobResponse(ResponseModel):
         "which LlamaParse does not read. False until the job is priced."
     )
     is_non_document: bool = Field(
-        description="True if `documents_only` keeps the file local, because it is a private key, JSON, or plain text "
-        "or an unknown type under a name that is not a document's. False until the job is priced, and if "
-        "`is_encoded_text` is true."
+        description="True if `documents_only` keeps the file local, because it is a private key, text that holds one, "
+        "JSON, or plain text or an unknown type under a name that is not a document's. False until the job is priced, "
+        "and if `is_encoded_text` is true."
     )
     has_long_sheet: bool = Field(
         description="True if the file is parsed locally because it has a sheet with over 64 KB of text, which "

@@ -23,11 +23,10 @@ from models.jobs.redo import RedoSelection, count_kept_local, find_fallback_jobs
 from models.storage.merging import read_stored
 from models.storage.store import CHUNK_BYTES, Store
 from models.tables import Job
-from parsegate_local.file_types.encoded_text import detect_encoded_text, may_name_encoded_text
+from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import HEAD_BYTES, may_be_text
 from parsegate_local.file_types.lfs_pointers import detect_lfs_pointer
-from parsegate_local.file_types.non_documents import detect_non_document, has_json_name, may_name_non_document
-from parsegate_local.file_types.private_keys import MAX_KEY_FILE_BYTES
+from parsegate_local.file_types.non_documents import detect_non_document, has_json_name
 
 FILES_AT_ONCE: Final = 16
 """An object store takes about 25 ms for each file. These readers use half of the connections that are kept open."""
@@ -98,10 +97,6 @@ def is_never_uploaded(store: Store, job: Job) -> bool:
         return False
     if _has_long_sheet(store, job):
         return True
-    original_name = _without_added_extension(filename)
-    may_be_key_or_pointer = job.document.counted_bytes <= MAX_KEY_FILE_BYTES
-    if not may_be_key_or_pointer and not may_name_non_document(filename) and not may_name_encoded_text(original_name):
-        return False
     try:
         if _is_large_binary_file(store, job):
             return False
@@ -109,7 +104,7 @@ def is_never_uploaded(store: Store, job: Job) -> bool:
             return (
                 detect_lfs_pointer(content)
                 or detect_non_document(content, filename)
-                or detect_encoded_text(content, original_name)
+                or detect_encoded_text(content, _without_added_extension(filename))
             )
     except NotFound:
         return False  # Its redo reports that, at no cost.

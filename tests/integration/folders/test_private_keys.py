@@ -10,7 +10,7 @@ from domain.errors import RequestRejected
 from models.tables import Document, Job
 from tests.integration.folders.history import History, start_spending
 from tests.support.commands.earlier_runs import states
-from tests.support.samples.private_keys import pem
+from tests.support.samples.private_keys import pem, placeholder
 
 KEY = "in/key.txt"
 
@@ -79,10 +79,31 @@ def tags_of(content):
     return [job.tags for job in Job.select().join(Document).where(Document.raw_sha256 == sha256(content).hexdigest())]
 
 
-def test_a_redo_skips_a_key_but_not_a_guide_that_shows_one(site):
+def write_notes():
+    Path("in/keys.md").write_text(f"# Servers\n\nUse this key.\n\n```\n{pem()}```\n")
+    Path("in/guide.txt").write_text(f"A key looks like this:\n\n{placeholder()}")
+
+
+@pytest.mark.parametrize("flags", [[], ["--mode", "real"], ["--upload-local"]], ids=str)
+def test_text_with_a_key_is_read_locally_and_keeps_its_result(site, flags):
+    write_notes()
+    assert sorted(uploads(site, "parse", "in", "-o", "out", *flags)) == ["a.pdf", "guide.txt"]
+    assert uploads(site, "parse", "in", "-o", "out", "--prune", *flags) == []
+    assert pem() in Path("out/keys.md").read_text()
+
+
+def test_text_with_a_key_is_sent_as_the_only_input_and_its_paid_result_stays(site):
+    write_notes()
+    assert uploads(site, "parse", "in/keys.md", "-o", "out", "--mode", "real") == ["keys.md"]
+    lines = site.run("parse", "in/keys.md", "-o", "out", "--json").output.splitlines()
+    [line] = [json.loads(line) for line in lines if line.startswith("{")]
+    assert (line["provenance"], line["credits"]) == ("real", 0)
+
+
+def test_a_redo_skips_a_key_and_text_with_one_but_not_a_placeholder(site):
+    write_notes()
     Path("in/id_rsa").write_text(pem())
-    Path("in/guide.txt").write_text(f"A key looks like this:\n\n{pem()}")
-    site.run("parse", KEY, "in/id_rsa", "in/guide.txt", "-o", "out", "--mode", "local")
+    site.run("parse", "in/keys.md", KEY, "in/id_rsa", "in/guide.txt", "-o", "out", "--mode", "local")
     redo = json.loads(site.run("jobs", "redo", "--upload-local", "--since", "1d", "--dry-run", "--json").output)
     assert [file["filename"] for file in redo["files"]] == ["guide.txt"]
 

@@ -21,6 +21,7 @@ NON_DOCUMENTS = {
     "server.key": pem().encode(),
     "key.txt": pem().encode(),
     "key.csv": pem().encode(),
+    "staging.txt": f"Private key for the staging server:\n{pem()}".encode(),
 }
 
 

@@ -10,5 +10,9 @@ def pem(label="PRIVATE KEY", headers=""):
     return f"-----BEGIN {label}-----\n{headers}{BODY}-----END {label}-----\n"
 
 
+def placeholder():
+    return pem().replace(BODY, f"{BODY[:40]}...\n")
+
+
 def service_account():
     return json.dumps({"type": "service_account", "private_key": pem()}, indent=2)

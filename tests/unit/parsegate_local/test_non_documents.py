@@ -8,7 +8,7 @@ from parsegate_local.file_types.non_documents import detect_non_document
 from tests.support.money import pdf
 from tests.support.samples.non_documents import NON_DOCUMENTS, SETTINGS, keynote
 from tests.support.samples.office import docx
-from tests.support.samples.private_keys import pem
+from tests.support.samples.private_keys import pem, placeholder
 
 OTHER_FORMS = {
     ".env": SETTINGS,
@@ -28,7 +28,7 @@ TEXT_DOCUMENTS = {
     "notes.md": SETTINGS,
     "rows.csv": b"a,b\n",
     "feed.xml": b'<?xml version="1.0"?><feed/>',
-    "guide.txt": f"A key looks like this:\n\n{pem()}".encode(),
+    "guide.txt": f"A key looks like this:\n\n{placeholder()}".encode(),
     "export.dotx": b"<table><tr><td>1</td></tr></table>",
 }
 BY_CONTENT = {
@@ -51,7 +51,7 @@ def test_keys_json_and_text_without_a_documents_name_are_not_documents(name):
 
 
 @pytest.mark.parametrize("name", TEXT_DOCUMENTS)
-def test_text_under_a_documents_name_is_not_searched_for_secrets(name):
+def test_text_under_a_documents_name_is_not_searched_for_other_secrets(name):
     assert not detect_non_document(BytesIO(TEXT_DOCUMENTS[name]), name)
 
 

@@ -20,7 +20,7 @@ _CLUTTER_NAMES: Final = (
     r"(eh)?thumbs\.db(:encryptable)?|desktop\.ini|\$recycle\.bin|(?-i:RECYCLER)|system volume information",
     r".*[:\uf03a]zone\.identifier",
     # Office's lock files and temporary files, editors' backups, and unfinished downloads.
-    r"~\$.*|~.*\.tmp|(ppt[0-9a-f]{1,4}|[0-9a-f]{8})\.tmp|.*~|.*\.crdownload|.*\.\w{2,4}\.part",
+    r"~\$.*|~.*\.tmp|(ppt[0-9a-f]{1,4}|[0-9a-f]{8})\.tmp|.*~|.*\.(crdownload|partial|filepart)|.*\.\w{2,4}\.part",
     # macOS and Linux.
     r"icon[\r\uf00d]|__macosx|network trash folder|temporary items|lost\+found",
     # Synology, QNAP and NetApp: thumbnails, deleted files and snapshots.

@@ -19,7 +19,7 @@ from domain.errors import ADD_CREDITS
 from domain.job.documents import ENCODED_TEXT, LONG_SHEET, NON_DOCUMENT
 from domain.job.encoded_text import ENCODED_TEXT_WARNING, WHY_NOT_UPLOADED
 from domain.job.long_sheets import LONG_SHEET_WARNINGS, WHY_NOT_BOUGHT
-from domain.job.non_documents import NON_DOCUMENT_WARNING, WHAT_IS_NO_DOCUMENT
+from domain.job.non_documents import NON_DOCUMENT_WARNINGS, WHAT_IS_NO_DOCUMENT
 from domain.job.states import JobState
 from domain.job.waiting import NEEDS_HIGHER_LIMIT, WaitCause
 from domain.money.amounts import format_usd, to_usd
@@ -35,7 +35,7 @@ TRUNCATED_SOURCE_WARNING: Final = (
     f"This result is raw source, because {WHY_NOT_UPLOADED}. It stays truncated, and the rest is not bought. "
     "Instead of a retry, parse this file into a new output folder, which gives its text for free."
 )
-_WARNINGS_IN_SUMMARY: Final = frozenset({ENCODED_TEXT_WARNING, NON_DOCUMENT_WARNING, *LONG_SHEET_WARNINGS})
+_WARNINGS_IN_SUMMARY: Final = frozenset({ENCODED_TEXT_WARNING, *NON_DOCUMENT_WARNINGS, *LONG_SHEET_WARNINGS})
 """The summary gives these reasons once for all such files."""
 _WHY_LOCAL: Final = {
     ENCODED_TEXT: f"{WHY_NOT_UPLOADED}.",

@@ -81,6 +81,14 @@ def test_files_are_searched_for_keys_together(gateway, dry_run):
     assert Job.select().where(Job.redoes.is_null(False)).count() == (0 if dry_run else len(notes))
 
 
+def test_a_large_text_is_searched_for_keys_too(gateway):
+    words = b"This is a line of a note.\n" * (MIB // 10)
+    parsed_locally(gateway, "keys.txt", words + pem().encode())
+    parsed_locally(gateway, "note.txt", words)
+
+    assert names_in(post_redo(gateway)) == ["note.txt"]
+
+
 def test_texts_with_an_outdated_estimate_are_downloaded_together(gateway):
     for number in range(3):
         text = f"This is a line of note {number}.\n".encode() * 1000

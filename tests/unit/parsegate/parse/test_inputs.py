@@ -135,6 +135,13 @@ def test_what_a_system_keeps_for_itself_is_skipped(argument):
     assert find(argument) == (["sub/more/photo.jpg"], [])
 
 
+@pytest.mark.parametrize("suffix", ["crdownload", "partial", "filepart", "PARTIAL"])
+def test_an_unfinished_copy_is_skipped_unless_it_is_named(suffix):
+    create(f"in/wages.pdf.{suffix}", f"in/refund.{suffix}.pdf")
+    assert find("in")[0] == find("in/*")[0] == [f"refund.{suffix}.pdf"]
+    assert find(f"in/wages.pdf.{suffix}")[0] == [f"wages.pdf.{suffix}"]
+
+
 def test_a_pattern_can_ask_for_hidden_files():
     create("in/.a.pdf", "in/b.pdf", "in/.old/c.pdf")
     assert find("in/.*.pdf")[0] == [".a.pdf"]
