@@ -1,5 +1,6 @@
 """`scripts/demo --distributed`, and the commands of the guide that builds on it."""
 
+import json
 import os
 import re
 import signal
@@ -57,7 +58,7 @@ def test_the_demo_tells_its_story_and_ignores_the_users_settings(tmp_path, decoy
 @pytest.mark.tier("default")
 def test_the_guide_works_as_written_and_ctrl_c_leaves_nothing(tmp_path):
     blocks = [text for _, kind, text in blocks_of(Path("docs/guides/pipeline.md")) if kind == "bash"]
-    start, consume, publish, *commands = blocks
+    start, consume, publish, *commands, update, delete = blocks
     assert start == "scripts/demo --distributed --keep\n"
     with start_demo(tmp_path, "--keep") as demo:
         folder = folder_of(demo)
@@ -68,10 +69,16 @@ def test_the_guide_works_as_written_and_ctrl_c_leaves_nothing(tmp_path):
         with Program("-euc", in_checkout + consume, folder=tmp_path, executable="bash") as consumer:
             consumer.wait_for("^ready")
             run_commands(in_checkout + publish)
-            consumer.wait_for("^document.parsed report-1 completed")
-        output = run_commands(in_checkout + "".join(commands))
-        assert "steady growth" in output
-        assert re.search(r"^204\n401\n2 signature.wrong", output, re.MULTILINE)
+            consumer.wait_for("^document.parsed report-v1 completed")
+            output = run_commands(in_checkout + "".join(commands))
+            assert "steady growth" in output
+            assert re.search(r"^204\n401\n2 signature.wrong", output, re.MULTILINE)
+
+            run_commands(in_checkout + update)
+            consumer.wait_for("^document.parsed report-v2 completed")
+        run_commands(in_checkout + delete)
+        jobs = json.loads(run_commands(in_checkout + "parsegate jobs list -q report-v --json"))["items"]
+        assert [job["filename"] for job in jobs] == ["report-v2.pdf"]
 
         run_commands(demo.wait_for(r"^  (curl .*)")[1])
         demo.wait_for(r"document\.parsed +README\.md")
