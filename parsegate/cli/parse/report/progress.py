@@ -26,6 +26,7 @@ from domain.money.amounts import format_usd, to_usd
 from parsegate.cli.budget_time import format_budget_time
 from parsegate.cli.formatting import sentence
 from parsegate.cli.local_mode import describe_kept
+from parsegate.cli.parse.inputs.finder import URL_SOURCE
 from parsegate.cli.parse.record.manifest import Entry, Origin
 from parsegate.cli.parse.server.records import Job
 from parsegate.cli.tables import printable
@@ -169,7 +170,8 @@ class Report:
 
     def unchanged(self, name: str, entry: Entry, *, why: str = "") -> None:
         """Report an input that keeps its result. `why` is the reason that its missing pages were not added."""
-        self._has_result("incomplete" if entry.lacks_pages else "unchanged", name, entry)
+        outcome = "not checked" if entry.source.startswith(URL_SOURCE) else "unchanged"
+        self._has_result("incomplete" if entry.lacks_pages else outcome, name, entry)
         if why:
             self.note(f"warning   {name}: The missing pages are not parsed yet. {why}")
 
@@ -238,7 +240,7 @@ class Report:
     def summary(self, usd_per_credit: Decimal, *, is_server_temporary: bool, cost: Cost = Cost()) -> None:  # noqa: B008
         """Count the outcomes, and show the cost."""
         total, deferred, saved = (format_usd(to_usd(amount, usd_per_credit)) for amount in cost)
-        order = ("parsed", "fetched", "copied", "unchanged", "incomplete", "deferred", "failed")
+        order = ("parsed", "fetched", "copied", "unchanged", "not checked", "incomplete", "deferred", "failed")
         counts = ", ".join(f"{self._counts[name]:,} {name}" for name in order if self._counts[name])
         partial = f", plus {deferred} so far for deferred documents" if cost.deferred else ""
         place = "" if self._folder is None else f" Results are in {self._folder}."
@@ -249,6 +251,11 @@ class Report:
         if self._counts["lacks_pages"]:
             self.note(
                 f"Pages are missing from {count(self._counts['lacks_pages'], 'result')}, so the exit status is 1."
+            )
+        if self._counts["earlier_urls"]:
+            self.note(
+                f"This run did not check {count(self._counts['earlier_urls'], 'URL')} for changes, because an output "
+                "folder fetches a URL only once. To get the current content, use a new output folder."
             )
         if self._counts["ocr_pages"]:
             self.note(
@@ -294,6 +301,7 @@ class Report:
             self.note(f"warning   {name}: {warning}")
         self._counts["warned"] += bool(warnings)
         self._counts["lacks_pages"] += entry.lacks_pages
+        self._counts["earlier_urls"] += entry.source.startswith(URL_SOURCE) and outcome != "parsed"
         if TRUNCATED_SOURCE_WARNING not in warnings:
             self._counts["truncated"] += bool(entry.remaining_pages)
         is_routed_locally = entry.is_all_local and entry.origin != Origin.LOCAL_PARSER
