@@ -31,6 +31,12 @@ def fold(text: str) -> str:
     return unicodedata.normalize("NFKC", folded)
 
 
+def search_words(text: str) -> list[str]:
+    """Return the parts that a folded name must all contain, in any order. There is at least one."""
+    folded = fold(text)
+    return list(dict.fromkeys(folded.split())) or [folded]
+
+
 def folded_filename(filename: str) -> str | None:
     """Return the folded name to store, or None if it is the ASCII name in lower case, which the databases can make."""
     folded = fold(filename)

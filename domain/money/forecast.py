@@ -33,6 +33,7 @@ PRIOR_DAYS: Final = 0.25
 MIN_ELAPSED_DAYS: Final = 1 / 24
 MIN_DEVIATION: Final = 0.1
 Z_80_PERCENT: Final = 1.2816
+STOPPED_WORK: Final = "Work has stopped, because the next job costs more than remains."
 _DAY: Final = timedelta(days=1)
 
 
@@ -44,6 +45,7 @@ class Forecast:
         low, high: the 80% interval.
         past_days: the number of complete days observed, 0 to 7.
         reaches_limit_at: when spending is expected to reach the limit; None if not within the window.
+        has_stopped_work: a job already waits for the limit, although some of it remains.
     """
 
     expected: Millicredits
@@ -51,6 +53,7 @@ class Forecast:
     high: Millicredits
     past_days: int
     reaches_limit_at: datetime | None = None
+    has_stopped_work: bool = False
 
 
 @dataclass(frozen=True)

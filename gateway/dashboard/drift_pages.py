@@ -97,8 +97,7 @@ def _drift_loader(drift_id: int, fields: Mapping[str, str]) -> PageLoader:
             "advice": advice_for(DriftKind(row.kind), wrong_price, formatter.settings.prices_at(formatter.now)),
             "may_explain": viewer.is_admin,
             "may_correct": row.attempt.assumed or drifts.is_manually_explained(row),
-            "is_entered_above_reservation": drifts.is_entered_above_reservation(row),
-            "fields": fields,
+            "fields": {"explanation": row.explanation if row.explained_at else "", **fields},
             "most_words": MAX_EXPLANATION_LENGTH,
         }
 

@@ -45,6 +45,7 @@ class DriftView:
     difference: Amount | None
     settled: Amount | None
     is_assumed: bool
+    is_entered_above_reservation: bool
     at: str
     next_check: str | None
     explained: str | None
@@ -76,6 +77,7 @@ def drift_view(drift: Drift, formatter: Formatter) -> DriftView:
         difference=_signed(expected.difference(drift.billed), formatter),
         settled=None if attempt.billed is None else formatter.amount(attempt.billed),
         is_assumed=attempt.assumed,
+        is_entered_above_reservation=drifts.is_entered_above_reservation(drift),
         at=formatter.time(drift.at),
         next_check=None if drift.due_at is None else formatter.time(drift.due_at),
         explained=None

@@ -23,7 +23,7 @@ from domain.money.budgets import (
     reached_thresholds,
     window_at,
 )
-from domain.money.forecast import Forecast
+from domain.money.forecast import STOPPED_WORK, Forecast
 from domain.money.prices import CreditRate
 from domain.reach import Reach
 from domain.settings import SIMULATOR_KEY, Settings
@@ -455,6 +455,8 @@ def _format_forecast(forecast: Forecast, balance: Balance, dollars: Dollars, for
     window = "day" if balance.key.period is Period.DAY else "month"
     if balance.remaining == 0:
         return f"At this limit, nothing more is spent before the end of the {window}."
+    if forecast.has_stopped_work:
+        return STOPPED_WORK
     if not forecast.high:
         return f"No spending so far, and none forecast for the rest of the {window}."
     if forecast.reaches_limit_at is not None:

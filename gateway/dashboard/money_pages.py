@@ -14,7 +14,7 @@ from gateway.resource import requires
 from gateway.v1.admin.operations import ModeResource
 from gateway.v1.money.budget import ALL_USERS
 from models.admin.tokens import TokenScope
-from models.admin.unknown_names import budget_note
+from models.admin.unknown_names import budget_note, idle_budget_note
 
 
 class BudgetsPage(Page):
@@ -28,8 +28,10 @@ class BudgetsPage(Page):
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             today = load_overview(viewer.bearer, formatter.now, self._settings, all_users=all_users)
+            checked = [budget.key for budget in today.budgets] if viewer.is_admin else []
             return {
                 "today": today,
+                "idle_notes": {key: idle_budget_note(parse_budget_key(key)) for key in checked},
                 "mode": ModeResource(self._dependencies).show().mode,
                 "released": int(released) if re.fullmatch(r"[0-9]{1,9}", released) else None,
                 "unused_note": budget_note(parse_budget_key(saved)) if saved and viewer.is_admin else None,

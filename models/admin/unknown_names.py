@@ -5,15 +5,16 @@ The notes name other tenants and users, so only an admin may see them.
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 from domain.ids import DEFAULT_TENANT, CallerId, parse_caller_id
-from domain.money.budgets import BudgetKey, BudgetScope, user_budget
+from domain.money.budgets import BudgetKey, BudgetScope, parse_budget_key, user_budget
 from domain.spelling import near_match, spelling_advice
 from models.db.database import reading
 from models.service_tables import TenantDeletion, Token
-from models.tables import Document, Job, UploadFile
+from models.tables import Budget, Document, Job, UploadFile
 
+LIMITS_NOBODY: Final = "This budget limits nobody yet."
 MAX_CANDIDATES: Final = 10_000
 """How many tenants or users are compared with a name."""
 _TENANTS_WITH_JOBS: Final = f"""
@@ -45,39 +46,95 @@ def describe_unknown_token(name: str) -> str:
 
 def tenant_note(tenant: str | None) -> str | None:
     """Return a note if a tenant has never had a token, a job or a file. A budget for it proves nothing."""
-    if tenant is None or tenant == DEFAULT_TENANT:
+    return None if tenant is None or _is_known_tenant(tenant) else describe_unknown_tenant(tenant)
+
+
+def new_tenant_note(tenant: str) -> str | None:
+    """Return a note if a token would start a tenant whose name is close to another's, or to that in a budget.
+
+    Call it before the token is created.
+    """
+    if _is_known_tenant(tenant):
         return None
-    tables = (Token, Job, UploadFile, TenantDeletion)
-    with reading():
-        is_known = any(table.select().where(table.tenant == tenant).exists() for table in tables)
-    return None if is_known else describe_unknown_tenant(tenant)
+    similar = near_match(tenant, (known_tenants() | _tenants_with_budgets()) - {tenant})
+    if similar is None:
+        return None
+    return (
+        f"This token starts the new tenant {tenant!r}, with jobs and budgets of its own. "
+        f"Did you mean {similar!r}? Then revoke it, and create another."
+    )
+
+
+def idle_budget_note(key: BudgetKey) -> str | None:
+    """Return a short note if a budget limits nobody. Unlike `budget_note`, it is cheap enough for a list that polls."""
+    return f"{LIMITS_NOBODY} No token or job has that name." if _limits_nobody(key) else None
 
 
 def budget_note(key: BudgetKey) -> str | None:
-    """Return a note if no token or job belongs to a budget's tenant, user or token, so that it limits nobody."""
+    """Return a note if a budget limits nobody, with the name that was probably meant."""
+    if not _limits_nobody(key):
+        return None
     match key.scope:
         case BudgetScope.TENANT:
-            note = tenant_note(key.subject)
+            note = describe_unknown_tenant(key.subject)
         case BudgetScope.TOKEN:
-            note = _token_note(key.subject)
-        case BudgetScope.USER:
-            note = _user_note(key)
+            note = describe_unknown_token(key.subject)
         case _:
-            note = None
-    return note and f"This budget limits nobody yet. {note}"
+            note = _describe_unknown_user(key)
+    return f"{LIMITS_NOBODY} {note}"
 
 
-def _token_note(name: str) -> str | None:
+def _limits_nobody(key: BudgetKey) -> bool:
+    """True if no token or job belongs to a budget's tenant, user or token."""
+    match key.scope:
+        case BudgetScope.TENANT:
+            return not _is_known_tenant(key.subject)
+        case BudgetScope.TOKEN:
+            return not _is_known_token(key.subject)
+        case BudgetScope.USER:
+            return not _is_known_user(key)
+    return False
+
+
+def _is_known_tenant(tenant: str) -> bool:
+    if tenant == DEFAULT_TENANT:
+        return True
+    tables = (Token, Job, UploadFile, TenantDeletion)
     with reading():
-        is_known = Token.select().where(Token.name == name).exists()
-    return None if is_known else describe_unknown_token(name)
+        return any(table.select().where(table.tenant == tenant).exists() for table in tables)
 
 
-def _user_note(key: BudgetKey) -> str | None:
+def _tenants_with_budgets() -> set[str]:
+    query = Budget.select(Budget.budget).where(Budget.budget.startswith(f"{BudgetScope.TENANT}:"), ~Budget.inherited)
+    with reading():
+        return {parse_budget_key(name).subject for name in query.limit(MAX_CANDIDATES).scalars()}
+
+
+def _is_known_token(name: str) -> bool:
+    with reading():
+        return bool(Token.select().where(Token.name == name).exists())
+
+
+def _is_known_user(key: BudgetKey) -> bool:
+    user_id = parse_caller_id(key.subject)
+    with reading():
+        for table in (Token, Document):
+            query = table.select().where(_has_user(table, user_id))
+            if not key.spans_tenants:
+                query = query.where(table.tenant == key.tenant)
+            if query.exists():
+                return True
+    return False
+
+
+def _has_user(table: Any, user_id: CallerId) -> Any:
+    column = table.external_user_id if isinstance(user_id, str) else table.user_id
+    return column == user_id
+
+
+def _describe_unknown_user(key: BudgetKey) -> str:
     user_id = parse_caller_id(key.subject)
     tenants = _tenants_of(user_id)
-    if key.tenant in tenants or (tenants and key.spans_tenants):
-        return None
     missing = f"No token or job belongs to the user {key.subject!r}"
     if key.tenant:
         missing += f" in the tenant {key.tenant!r}"
@@ -96,8 +153,7 @@ def _tenants_of(user_id: CallerId) -> set[str]:
     tenants: set[str] = set()
     with reading():
         for table in (Token, Document):
-            column = table.external_user_id if isinstance(user_id, str) else table.user_id
-            tenants.update(table.select(table.tenant).where(column == user_id).distinct().scalars())
+            tenants.update(table.select(table.tenant).where(_has_user(table, user_id)).distinct().scalars())
     return tenants
 
 

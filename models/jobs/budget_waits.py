@@ -51,6 +51,16 @@ def count_over_limit(balance: Balance, reach: Reach, limit: int | None = None) -
         return int(few_within(query, reach).limit(limit).count())
 
 
+def has_stopped_work(balance: Balance) -> bool:
+    """True if any job waits only because too little of a budget remains."""
+    if balance.remaining is None:
+        return False
+    lacks_room = Job.estimate > balance.remaining
+    fits_limit = Job.estimate <= balance.largest_job
+    with reading(), without_plan_cache():
+        return bool(Job.select().where(is_waiting_for(balance.key), lacks_room, fits_limit).exists())
+
+
 def count_by_budget(keys: Iterable[BudgetKey], reach: Reach) -> Counter[BudgetKey]:
     """Count the jobs within reach that wait for each budget. This reads every waiting job."""
     query = Job.select(Job.waits_for, fn.COUNT(SQL("*")))

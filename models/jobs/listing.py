@@ -14,7 +14,7 @@ from domain.ids import CallerId, loose_uuid
 from domain.job.id_prefix import id_range, parse_id_prefix
 from domain.job.states import RUNNING, JobState, Provenance
 from domain.money.budgets import BudgetKey
-from domain.name_search import fold
+from domain.name_search import search_words
 from domain.reach import EVERYTHING, Reach
 from models.db.database import is_postgres, reading, without_plan_cache
 from models.db.rows import fields_of
@@ -36,7 +36,7 @@ class JobFilter:
 
     Args:
         document_id, user_id: a UUID matches the internal id, and text the id as given, in every selected tenant.
-        text: part of the filename (see `fold`), the start of a job id, or a complete document or correlation id.
+        text: words that are all in the filename, the start of a job id, or a complete document or correlation id.
         since, until: inclusive bounds on the creation time.
         id_prefix: the first hex digits of the job id.
         latest: whether to leave out jobs that a retry or re-parse has replaced.
@@ -232,7 +232,10 @@ def _has_name_or(job: Any, has_id: Any, text: str) -> Any:
 def _is_named(document: Any, text: str) -> Any:
     # SQLite's LIKE folds ASCII by itself. PostgreSQL's expression is that of the index `document_filename`.
     ascii_name = fn.lower(NodeList((document.filename, SQL('COLLATE "C"')))) if is_postgres() else document.filename
-    return fn.coalesce(document.folded_filename, ascii_name).contains(fold(text)) | (document.external_id == text)
+    name = fn.coalesce(document.folded_filename, ascii_name)
+    # A flat list, because a hundred nested conditions exceed the depth of SQLite's parser.
+    has_every_word = NodeList([name.contains(word) for word in search_words(text)], glue=" AND ", parens=True)
+    return has_every_word | (document.external_id == text)
 
 
 def _has_name(text: str) -> Any:

@@ -12,6 +12,7 @@ from domain.money.budgets import BudgetKey, BudgetScope, Period, count_windows
 from domain.money.forecast import WEEK_DAYS, Forecast, forecast
 from domain.reach import Reach
 from models.db.database import reading
+from models.jobs.budget_waits import has_stopped_work
 from models.jobs.visibility import within
 from models.money.budgets import Balance
 from models.money.settled_sums import spent_by_day
@@ -30,7 +31,7 @@ def forecast_budgets(balances: Sequence[Balance], now: datetime, zone: ZoneInfo)
     by_budget = {}
     for balance in balances:
         *past, today = spent[balance.key.scope, balance.key.tenant][balance.key.internal_subject]
-        by_budget[balance.key] = forecast(
+        expected = forecast(
             balance.spent + balance.reserved,
             today + balance.reserved,
             past,
@@ -40,6 +41,10 @@ def forecast_budgets(balances: Sequence[Balance], now: datetime, zone: ZoneInfo)
             limit=balance.limit,
             ceiling=_ceiling(balance, by_key.get(replace(balance.key, period=Period.DAY)), now, zone),
         )
+        is_limit_ahead = expected.reaches_limit_at is not None and expected.reaches_limit_at > now
+        if is_limit_ahead and has_stopped_work(balance):
+            expected = replace(expected, reaches_limit_at=now, has_stopped_work=True)
+        by_budget[balance.key] = expected
     return by_budget
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -13,6 +14,7 @@ from peewee import fn
 
 from domain.errors import NotFound
 from domain.reach import EVERYTHING, Reach
+from domain.wire.events import EventType
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared, create_once
 from models.db.database import reading, retry_on_reconnect, transaction
@@ -177,6 +179,13 @@ def filenames_of(deliveries: Sequence[Delivery]) -> dict[UUID | None, str | None
     query: Any = Job.select(Job.job_id, name).join(Document)
     with reading():
         return dict(query.where(Job.job_id.in_(job_ids), Document.deleted_at.is_null()).tuples())
+
+
+def budget_of(delivery: Delivery) -> str | None:
+    """Return the key of the budget that an alert is about, or `ACCOUNT` for the provider's credits."""
+    if delivery.event_type not in (EventType.THRESHOLD, EventType.EXHAUSTED) or not delivery.body:
+        return None
+    return str(json.loads(delivery.body)["data"]["budget"])
 
 
 def callback_deliveries(reach: Reach) -> Any:

@@ -3,16 +3,21 @@
 from datetime import timedelta
 
 import pytest
+from click.testing import CliRunner
 from playwright.sync_api import expect
 
 from domain.money.amounts import ZERO, Millicredits
 from domain.money.budgets import parse_budget_key
+from domain.wire.events import EventType
 from gateway.dashboard import money
 from gateway.dashboard.words import labels
 from models.admin.tokens import TokenScope, create_token, revoke_token
+from models.db.database import transaction
 from models.money.budgets import set_budget
+from models.outbox.service_events import ServiceEvents
 from models.tables import Job
-from tests.browser.day import BERLIN, NOON
+from parsegate.cli import cli
+from tests.browser.day import BERLIN, NOON, spend
 from tests.support.money import create_job, defer
 
 PAID = {"PARSEGATE_MODE": "real", "LLAMA_CLOUD_API_KEY": "llx-test", "LLAMA_CLOUD_BASE_URL": "http://127.0.0.1:9"}
@@ -148,3 +153,41 @@ def test_only_a_job_that_a_reset_can_start_has_a_next_try(visit, capture):
     headers = {"Authorization": f"Bearer {visit.gateway.token(TokenScope.ADMIN)}"}
     waiting = page.request.get(f"{visit.gateway.url}/v1/limits", headers=headers).json()["waiting"]
     assert sorted(job["at"] is None for job in waiting) == [False, True]
+
+
+@SCREENS
+def test_a_budget_that_has_stopped_work_does_not_forecast_when_it_will(visit, capture):
+    set_budget(parse_budget_key("tenant:acme"), Millicredits(100_000), initiator="test", now=NOON, zone=BERLIN)
+    spend(95, NOON, tenant="acme")
+    wait_for_budget("tenant:acme/day", 500_000, tenant="acme")  # It exceeds the whole limit, and stops no other job.
+    page = open_page(visit, "budgets/edit?budget=tenant:acme/day")
+    expect(page.locator(".budget")).to_contain_text("spending stops at the limit at about")
+
+    wait_for_budget("tenant:acme/day", 9000, tenant="acme")
+    page.reload()
+
+    expect(page.locator(".budget")).to_contain_text("Work has stopped")
+    expect(page.locator(".budget")).not_to_contain_text("Forecast")
+    capture(page, "stopped-work")
+    environment = {"PARSEGATE_URL": visit.gateway.url, "PARSEGATE_TOKEN": visit.gateway.token(TokenScope.ADMIN)}
+    output = CliRunner().invoke(cli, ["budget", "show"], env=environment).output
+    assert "tenant:acme/day: Work has stopped" in output
+    assert "tenant:acme/day: At the current rate" not in output
+
+
+@SCREENS
+def test_the_delivery_of_an_alert_names_its_budget(visit, capture):
+    events = ServiceEvents("test", exchange=False)
+    with transaction():
+        for event_type, budget in ((EventType.THRESHOLD, "tenant:acme/day"), (EventType.EXHAUSTED, "account")):
+            events.publish(event_type, budget, {"budget": budget}, NOON, url="https://ops.example/alerts")
+
+    page = open_page(visit, "deliveries")
+
+    rows = page.locator(".deliveries tbody tr")
+    expect(rows.filter(has_text="budget.threshold")).to_contain_text("The daily budget of tenant acme")
+    expect(rows.filter(has_text="budget.exhausted")).to_contain_text("account's credits")
+    capture(page, "alerts")
+    environment = {"PARSEGATE_URL": visit.gateway.url, "PARSEGATE_TOKEN": visit.gateway.token(TokenScope.ADMIN)}
+    output = CliRunner().invoke(cli, ["webhooks", "deliveries"], env=environment | {"COLUMNS": "200"}).output
+    assert "tenant:acme/day" in output

@@ -117,11 +117,11 @@ def test_usage_counts_deleted_documents_apart(visit, capture):
     capture(page, "deleted")
 
 
-def test_search_ignores_accents_and_apostrophes_and_takes_the_start_of_an_id(visit):
+def test_search_ignores_accents_apostrophes_and_word_order_and_takes_the_start_of_an_id(visit):
     job = create_job(NOON, filename="John’s Résumé.pdf")
     create_job(NOON, filename="letter.pdf")
     page = open_page(visit, "jobs")
-    for text in ("resume", "john's", job.job_id.hex[:6]):
+    for text in ("resume", "john's", "pdf resume john", job.job_id.hex[:6]):
         page.get_by_label("Name or id").fill(text)
         with page.expect_navigation():
             page.get_by_role("button", name="Search").click()

@@ -11,6 +11,8 @@ from uuid import UUID
 import falcon.asgi
 
 from domain.errors import RequestConflict
+from domain.job.waiting import ACCOUNT
+from domain.money.budgets import parse_budget_key
 from gateway.dashboard.frame import Page, redirect
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.paging import Paging
@@ -29,6 +31,7 @@ from models.outbox.deliveries import (
     DeliveryFilter,
     DeliveryState,
     StateFilter,
+    budget_of,
     filenames_of,
     get_delivery,
     is_failing,
@@ -63,6 +66,7 @@ class DeliveryView:
     row: Delivery
     url: str
     filename: str | None
+    budget: str | None
     outcome: str
     created: str
     at: str
@@ -73,6 +77,7 @@ class DeliveryView:
             row=row,
             url=shown_url(row.tenant, url),
             filename=filename,
+            budget=_describe_budget(budget_of(row)),
             outcome="failing" if is_failing(row) else _OUTCOMES[state_of(row)],
             created=formatter.time(row.created_at),
             at=formatter.time(row.due_at or row.delivered_at or row.given_up_at or row.created_at),
@@ -164,6 +169,12 @@ class DeliveriesPage(Page):
             }
 
         await self._render_page(req, resp, "admin/deliveries.html", load, form_error=form_error)
+
+
+def _describe_budget(key: str | None) -> str | None:
+    if key is None:
+        return None
+    return "The LlamaParse account's credits" if key == ACCOUNT else parse_budget_key(key).title
 
 
 def _parse_id(text: str) -> UUID:

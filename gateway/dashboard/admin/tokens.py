@@ -39,6 +39,7 @@ from models.admin.tokens import (
     revoke_token,
     update_token,
 )
+from models.admin.unknown_names import new_tenant_note
 from models.db.database import transaction
 from models.money.budgets import find_balances
 from models.money.new_budgets import set_new_token_budget
@@ -115,14 +116,15 @@ class NewTokenPage(Page):
         """Create a token and show it in this response only. A redirect would put it in a URL or in storage."""
         fields = await read_form(req, current_session(req))
         try:
-            token, secret = await run_in(self._pool, self._create, fields, bearer_of(req))
+            token, secret, note = await run_in(self._pool, self._create, fields, bearer_of(req))
         except RequestRejected as error:
             await self._render_page(req, resp, "admin/new_token.html", _form_loader(fields), form_error=error)
             return
-        context = {"name": token.name, "secret": secret, "access": describe_access(token)}
+        context = {"name": token.name, "secret": secret, "access": describe_access(token), "note": note}
         await self._render_page(req, resp, "admin/token_created.html", lambda *_: context)
 
-    def _create(self, fields: Mapping[str, str], bearer: Bearer) -> tuple[Token, str]:
+    def _create(self, fields: Mapping[str, str], bearer: Bearer) -> tuple[Token, str, str | None]:
+        """Return the new token, its secret, and a note if its tenant may be misspelt."""
         now, settings = self._clock(), self._settings
         _check_still_admin(bearer, now)
         given = {name: text for name, text in fields.items() if text.strip()}
@@ -148,6 +150,7 @@ class NewTokenPage(Page):
         with checks.field("budget"):
             budget = parse_money("Daily budget", given.get("budget", "unlimited"))
         checks.finish()
+        note = new_tenant_note(tenant)
         with transaction():
             # This must come first: creating a budget requires that no other lock is held yet.
             if budget is not None:
@@ -163,7 +166,7 @@ class NewTokenPage(Page):
                 is_private=is_private,
                 initiator=bearer.name,
             )
-            return get_token_by_name(name), secret
+            return get_token_by_name(name), secret, note
 
 
 class TokenPage(Page):

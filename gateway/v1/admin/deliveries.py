@@ -27,6 +27,7 @@ from models.outbox.deliveries import (
     DeliveryFilter,
     DeliveryState,
     StateFilter,
+    budget_of,
     filenames_of,
     get_delivery,
     is_failing,
@@ -49,6 +50,7 @@ class DeliveryResponse(ResponseModel):
     """The delivery of an event to a callback URL or webhook.
 
     It is `failing` while it is open and its last try failed. `filename` is null unless its document exists.
+    `budget` is the key of the budget that an alert is about, or `account` for the provider's credits.
     """
 
     delivery_id: Id
@@ -57,6 +59,7 @@ class DeliveryResponse(ResponseModel):
     batch_id: Id | None
     tenant: str | None
     filename: str | None
+    budget: str | None
     url: str
     state: DeliveryState
     failing: bool
@@ -76,6 +79,7 @@ class DeliveryResponse(ResponseModel):
             batch_id=delivery.batch_id,
             tenant=delivery.tenant or None,
             filename=filename,
+            budget=budget_of(delivery),
             url=shown_url(delivery.tenant, url),
             state=state_of(delivery),
             failing=is_failing(delivery),

@@ -19,7 +19,7 @@ from domain.time_ranges import DEADLINE_RULE, parse_deadline
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json, validate_object
 from gateway.http.middleware import recheck_token
-from gateway.http.responses import GivenId, Id, ResponseModel, Time
+from gateway.http.responses import GivenId, Id, Omittable, ResponseModel, Time
 from gateway.http.text_formats import DeadlineText
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
@@ -34,6 +34,7 @@ from models.admin.tokens import (
     list_tokens,
     revoke_token,
 )
+from models.admin.unknown_names import new_tenant_note
 from models.db.database import transaction
 from models.money.new_budgets import set_new_token_budget
 from models.service_tables import Token
@@ -102,6 +103,9 @@ class CreatedTokenResponse(TokenResponse):
     """A new token with its secret."""
 
     token: str = Field(repr=False, description="The secret. It is not stored, and cannot be shown again.")
+    note: Omittable[str] = Field(
+        None, description="A warning for people, if the token starts a tenant that resembles another."
+    )
 
 
 class TokensResponse(ResponseModel):
@@ -149,6 +153,7 @@ class Tokens(Resource):
         expires_at = _parse_expiry(terms.expires_at, now, self._settings.budget_timezone)
         user_id = None if terms.user_id is None else internal_id(tenant, terms.user_id)
         check_grant(bearer, expires_at, user_id, self._settings.budget_timezone)
+        note = new_tenant_note(tenant)
         with transaction():
             # This must come first: creating a budget requires that no other lock is held yet.
             if terms.budget_usd is not None:
@@ -165,7 +170,7 @@ class Tokens(Resource):
                 initiator=bearer.name,
             )
             created = TokenResponse.from_token(get_token_by_name(terms.name), now)
-        return CreatedTokenResponse(**dict(created), token=secret)
+        return CreatedTokenResponse(**dict(created), token=secret, note=note)
 
 
 class TokenItem(Resource):

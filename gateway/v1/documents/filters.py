@@ -58,7 +58,7 @@ TENANT: Final = TextParameter(
 )
 SEARCH: Final = TextParameter(
     "q",
-    "Search by part of the file name, by the start of a job id, or by document or correlation id.",
+    "Search by parts of the file name in any order, by the start of a job id, or by document or correlation id.",
     max_length=MAX_TEXT_LENGTH,
 )
 CURSOR: Final = TextParameter("cursor", "The `next_cursor` of the previous page.", max_length=MAX_TEXT_LENGTH)

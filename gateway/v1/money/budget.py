@@ -27,7 +27,7 @@ from gateway.v1.money.budget_responses import BudgetResponse, BudgetsResponse, R
 from gateway.v1.money.user_budgets import user_budgets
 from models.admin.runtime_settings import clear_exhausted
 from models.admin.tokens import Bearer, TokenScope
-from models.admin.unknown_names import budget_note
+from models.admin.unknown_names import budget_note, idle_budget_note
 from models.db.database import transaction
 from models.jobs.budget_waits import count_by_budget, count_over_limit
 from models.jobs.queue import Blocked, next_waiting, wake_deferred, wake_over_limit
@@ -180,8 +180,8 @@ class BudgetResource(Resource):
             )
             for entry in visible
         ]
-        if changed is not None and (note := budget_note(changed)) is not None:
-            _add_note(note, changed, budgets)
+        if bearer.has_scope(TokenScope.ADMIN):
+            _add_idle_notes(visible, budgets, changed)
         if bearer.reach.user_id is not None:
             return user_budgets(budgets, bearer.reach, self._settings, now)
         return BudgetsResponse.from_budgets(budgets, window_at(GLOBAL_DAY.period, now, zone), zone)
@@ -242,9 +242,15 @@ def _similar_budget(key: BudgetKey, now: datetime, zone: ZoneInfo) -> str:
     return "" if subject is None else f" Did you mean {by_subject[subject]}?"
 
 
-def _add_note(note: str, key: BudgetKey, budgets: Sequence[BudgetResponse]) -> None:
-    for budget in budgets:
-        if budget.budget == str(key):
+def _add_idle_notes(balances: Sequence[Balance], budgets: Sequence[BudgetResponse], changed: BudgetKey | None) -> None:
+    """Say which budgets limit nobody. That which was just changed also gets its near match."""
+    for balance, budget in zip(balances, budgets, strict=True):
+        note = None
+        if balance.key == changed:
+            note = budget_note(balance.key)
+        elif not balance.is_inherited:
+            note = idle_budget_note(balance.key)
+        if note is not None:
             budget.note = " ".join(filter(None, [budget.note, note]))
 
 

@@ -13,7 +13,7 @@ from pydantic import Field
 from domain.clock import format_local
 from domain.money.amounts import format_credits_with_unit, format_usd, to_credits
 from domain.money.budgets import GLOBAL_DAY, BudgetScope, Window
-from domain.money.forecast import Forecast
+from domain.money.forecast import STOPPED_WORK, Forecast
 from gateway.http.responses import (
     Number,
     ResponseModel,
@@ -41,7 +41,8 @@ class ForecastResponse(ResponseModel):
     high_usd: Number = Field(description="The upper end of the 80% interval.")
     past_days: int = Field(description="The number of complete days that the forecast is based on, at most 7.")
     reaches_limit_at: Time | None = Field(
-        description="When spending is expected to reach the limit, or null if not within the window."
+        description="When spending is expected to reach the limit, or null if not within the window. "
+        "It is the current time if the budget has already stopped work."
     )
 
     @classmethod
@@ -134,7 +135,7 @@ class BudgetResponse(BudgetSummary):
             free_usd=dollars.remaining,
             free_credits=None if balance.remaining is None else to_credits(balance.remaining),
             window=WindowResponse.model_validate(balance.window),
-            note=_exhaustion_note(balance, dollars, zone),
+            note=STOPPED_WORK if forecast.has_stopped_work else _exhaustion_note(balance, dollars, zone),
             forecast=ForecastResponse.from_forecast(forecast, dollars),
             changed_by=balance.changed_by,
             changed_at=balance.changed_at,

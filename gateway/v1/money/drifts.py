@@ -10,7 +10,7 @@ from uuid import UUID
 import falcon.asgi
 from pydantic import AfterValidator, BaseModel, BeforeValidator, Field, StrictBool, WithJsonSchema
 
-from domain.errors import RequestConflict
+from domain.errors import RequestConflict, RequestRejected
 from domain.job.events import CostCorrected
 from domain.money.amounts import MAX_CREDITS, MILLI, Millicredits, to_credits
 from domain.money.discrepancies import WrongPrice, advice_for
@@ -67,17 +67,19 @@ BilledCredits = Annotated[
     BeforeValidator(_not_text),
     WithJsonSchema({"type": "number", "minimum": 0, "maximum": float(MAX_CREDITS), "multipleOf": 0.001}),
 ]
+ExplanationText = Annotated[
+    str, Field(max_length=MAX_EXPLANATION_LENGTH, json_schema_extra={"pattern": r"\S"}), AfterValidator(_stripped)
+]
 
 
 class Explanation(BaseModel, extra="forbid"):
     """An operator's explanation. Set `billed_credits` if the provider did not report the bill and you know it.
 
-    With `same_price`, it also covers the other discrepancies of its entry in `wrong_prices`.
+    With `same_price`, it also covers the other discrepancies of its entry in `wrong_prices`. To correct only the amount
+    of a discrepancy that is explained already, leave out `explanation`.
     """
 
-    explanation: Annotated[
-        str, Field(max_length=MAX_EXPLANATION_LENGTH, json_schema_extra={"pattern": r"\S"}), AfterValidator(_stripped)
-    ]
+    explanation: ExplanationText | None = None
     billed_credits: BilledCredits | None = None
     same_price: StrictBool = False
 
@@ -249,8 +251,10 @@ class DriftService(Service):
         Raises:
             NotFound: there is no such drift.
             RequestConflict: the cost is confirmed and cannot be corrected.
+            RequestRejected: the explanation is missing.
         """
         drift = drifts.get_drift(drift_id)
+        text = _text_of(note, drift)
         others = _others_with_same_price(drift_id) if note.same_price else []
         now = self._clock()
         environment = Environment(now, instance_id(now), self._has_exchange)
@@ -259,18 +263,29 @@ class DriftService(Service):
                 correction = CostCorrected(
                     attempt_id=drift.attempt_id,
                     billed=Millicredits(int(note.billed_credits * MILLI)),
-                    why=f"{bearer.name}: {note.explanation}",
+                    why=f"{bearer.name}: {text}",
                     again=drifts.is_manually_explained(drift),
                     is_manual=True,
                 )
                 if not apply(snapshot, correction, environment):
                     raise RequestConflict("This cost is confirmed. Only an assumed cost can be corrected.")
                 outdated = drifts.find_outdated_excess(drift.attempt_id, correction.billed)
-                drifts.explain_open(outdated, note.explanation, now=now, by=bearer.name)
-            drifts.explain(drift, note.explanation, now=now, by=bearer.name)
-            also_explained = drifts.explain_open(others, note.explanation, now=now, by=bearer.name)
+                drifts.explain_open(outdated, text, now=now, by=bearer.name)
+            drifts.explain(drift, text, now=now, by=bearer.name)
+            also_explained = drifts.explain_open(others, text, now=now, by=bearer.name)
         response = ExplainedResponse.from_drift(drifts.get_drift(drift_id))
         return response.model_copy(update={"also_explained": also_explained})
+
+
+def _text_of(note: Explanation, drift: Drift) -> str:
+    """Return the explanation to store. The correction of an amount may keep the earlier one."""
+    if note.explanation is not None:
+        return note.explanation
+    if note.billed_credits is None or drift.explained_by is None or drift.explanation is None:
+        raise RequestRejected(
+            "Give an explanation. It can be left out only to correct the amount of an explained bill."
+        )
+    return str(drift.explanation)
 
 
 def _others_with_same_price(drift_id: int) -> Sequence[int]:

@@ -50,17 +50,20 @@ def list_drifts(every: bool, job_id: str | None, limit: int, as_json: bool) -> N
 
 @drifts.command("explain")
 @click.argument("drift_id", type=click.IntRange(1))
-@click.argument("words", metavar="EXPLANATION")
+@click.argument("words", metavar="[EXPLANATION]", required=False)
 @click.option("--billed", type=CREDITS, help="The credits actually billed, if the provider never reported them.")
 @click.option("--same-price", is_flag=True, help="Also explain the others that the same wrong price explains.")
 @json_option
-def explain_drift(drift_id: int, words: str, billed: Decimal | None, same_price: bool, as_json: bool) -> None:
+def explain_drift(drift_id: int, words: str | None, billed: Decimal | None, same_price: bool, as_json: bool) -> None:
     """Record the explanation for a billing discrepancy.
 
     This clears its alert and replaces any earlier explanation. --billed corrects an assumed cost, in the budgets too.
+    To correct a mistyped amount, give only --billed.
 
     Example: parsegate drifts explain 7 "free of charge, see the provider's mail of 25 November" --billed 0
     """
+    if words is None and billed is None:
+        raise click.UsageError("Give an EXPLANATION.")
     body: dict[str, object] = {"explanation": words, "same_price": same_price}
     if billed is not None:
         body["billed_credits"] = float(billed)
@@ -72,7 +75,7 @@ def explain_drift(drift_id: int, words: str, billed: Decimal | None, same_price:
     if billed is not None and drift["settled_credits"] > drift["priced_credits"]:
         click.echo(
             f"That is more than the reservation of {pluralize(drift['priced_credits'], 'credit')}, and counts against "
-            "the budgets. If it was mistyped, repeat the command with the right --billed."
+            f"the budgets. If it was mistyped, run 'parsegate drifts explain {drift_id} --billed CREDITS'."
         )
     if same_price:
         click.echo(f"Other discrepancies explained: {len(drift['also_explained']):,}.")

@@ -61,7 +61,7 @@ def show_job(job_id: str, as_json: bool) -> None:
     metavar="STATE",
     help="Filter by state, such as failed. Can be repeated.",
 )
-@click.option("--search", "-q", "text", default=None, help="Search by part of a file name or by a full id.")
+@click.option("--search", "-q", "text", default=None, help="Search by parts of a file name, or by a full id.")
 @click.option("--tenant", default=None, help="Filter by tenant. An admin token sees all tenants.")
 @click.option("--since", metavar="TIME", help="Only jobs submitted since an age (7d), a date or a time.")
 @click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")

@@ -21,6 +21,7 @@ from domain.time_ranges import DEADLINE_RULE, parse_deadline
 from gateway.http.responses import json_number
 from models.admin.audit_log import OPERATOR
 from models.admin.tokens import TokenScope, create_token, describe_access, get_token_by_name, list_tokens, revoke_token
+from models.admin.unknown_names import new_tenant_note
 from models.db.database import close_connection, open_database, server_now, transaction
 from models.db.startup import database_url
 from models.importing.startup import warn_about_database
@@ -76,6 +77,7 @@ def create(
     with existing_database(settings):
         now = server_now()
         expires_at = None if expires is None else _parse_expiry(expires, now, settings.budget_timezone)
+        note = new_tenant_note(tenant)
         with transaction():
             # This must come first: creating a budget requires that no other lock is held yet.
             if budget_usd is not None:
@@ -90,6 +92,8 @@ def create(
                 is_private=is_private,
             )
         click.echo(secret)
+        if note is not None:
+            click.echo(note, err=True)
         if user_id is not None and not is_private:
             click.echo(describe_access(get_token_by_name(name)), err=True)
 

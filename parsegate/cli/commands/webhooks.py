@@ -98,14 +98,14 @@ def _print_deliveries(items: Sequence[Mapping[str, Any]]) -> None:
             "delivery": item["delivery_id"],
             "event": item["event"],
             "state": "failing" if item["failing"] else item["state"],
-            "document": item["filename"] or "-",
+            "about": item["filename"] or item.get("budget") or "-",
             "tenant": item["tenant"] or "-",
             "attempts": item["tries"],
             "to": item["url"],
         }
         for item in items
     ]
-    print_rows(rows, wrap={"document", "to"}, optional=["attempts", "event"])
+    print_rows(rows, wrap={"about", "to"}, optional=["attempts", "event"])
     errors = Counter((item["url"], item["last_error"]) for item in items if item["last_error"])
     for (url, error), count in errors.items():
         click.echo(printable(f"{count:,} to {url}: {error}"))

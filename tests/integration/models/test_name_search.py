@@ -79,6 +79,21 @@ def test_a_search_ignores_case_accents_apostrophes_and_unicode_form(kind, tmp_pa
         check_searches()
 
 
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_search_matches_every_word_in_any_order(kind, tmp_path):
+    letters = [chr(0x4E00 + number) for number in range(100)]
+    with state_of(kind, tmp_path):
+        for name in ("invoice-150.pdf", "invoice-151.pdf", "letter 150.pdf", "".join(letters[:70])):
+            submit(name)
+        submit("scan.pdf", document_id="case 7")
+        for text in ("invoice 150", "150  INVOICE", "invoice\N{IDEOGRAPHIC SPACE}150"):
+            assert names_found(text) == ["invoice-150.pdf"]
+        assert names_found("invoice letter") == []
+        assert names_found("case 7") == ["scan.pdf"]
+        assert names_found(" ") == ["letter 150.pdf"]
+        assert (len(names_found(" ".join(letters[:70]))), names_found(" ".join(letters))) == (1, [])
+
+
 @pytest.mark.both_databases
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_migration_folds_stored_names(kind, tmp_path, monkeypatch):
@@ -157,6 +172,6 @@ def test_deletion_blanks_the_folded_name(kind, tmp_path):
 def test_postgresql_can_search_by_the_index(tmp_path):
     with state_of("postgresql", tmp_path), transaction():
         database.execute_sql("SET LOCAL enable_seqscan = off")
-        sql, params = Document.select(Document.document_id).where(_is_named(Document, "Müller")).sql()
+        sql, params = Document.select(Document.document_id).where(_is_named(Document, "Müller 15")).sql()
         plan = database.execute_sql(f"EXPLAIN {sql}", params).fetchall()
     assert "document_filename" in str(plan)

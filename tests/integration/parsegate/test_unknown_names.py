@@ -89,3 +89,28 @@ def test_an_error_about_a_name_has_its_near_match(gateway):
     assert "tenant:acme/day" in admin.delete("/v1/budget?budget=tenant:Acme").json()["detail"]
     assert "acme" not in admin.delete("/v1/budget?budget=tenant:zzz").json()["detail"]
     assert "'acme'" in admin.delete("/v1/tenants/Acme").json()["detail"]
+
+
+def test_a_budget_is_listed_as_limiting_nobody_until_its_tenant_has_a_token(gateway):
+    run(gateway, "budget", "set", "5", "--budget", "tenant:initech")
+    assert "tenant:initech/day: This budget limits nobody" in run(gateway, "budget", "show").output
+    create_token("initech", TokenScope.SUBMIT, now=host_now(), tenant="initech")
+    assert "nobody" not in run(gateway, "budget", "show").output
+
+
+@pytest.mark.parametrize(
+    ("tenant", "meant"), [("Acme", "'acme'"), ("Initech", "'initech'"), ("initech", None), ("acme", None), ("zz", None)]
+)
+def test_a_new_token_names_the_tenant_that_its_own_resembles(gateway, tenant, meant):
+    run(gateway, "budget", "set", "5", "--budget", "tenant:initech")
+    body = {"name": "new", "scope": "submit", "tenant": tenant}
+    note = gateway.client(TokenScope.ADMIN).post("/v1/tokens", json=body).raise_for_status().json().get("note")
+    assert note is None if meant is None else meant in note
+
+
+def test_token_create_prints_its_note_apart_from_the_token(tmp_path):
+    runner = CliRunner(env={"PARSEGATE_DATA_DIR": str(tmp_path)})
+    assert runner.invoke(cli, ["db", "migrate"]).exit_code == 0
+    for tenant in ("initech", "Initech"):
+        result = runner.invoke(cli, ["token", "create", "--name", tenant, "--scope", "submit", "--tenant", tenant])
+    assert (len(result.stdout.split()), "Did you mean 'initech'?" in result.stderr) == (1, True)

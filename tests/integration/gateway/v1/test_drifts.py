@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from click.testing import CliRunner
 
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
@@ -18,6 +19,7 @@ from models.money import drifts, ledger_check
 from models.money.budgets import get_balance
 from models.outbox.service_events import ServiceEvents
 from models.tables import Delivery, LedgerEntry
+from parsegate.cli import cli
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, running_gateway
 from tests.support.money import ZONE, assumed, limit, reserve_credits
@@ -65,6 +67,17 @@ def test_explaining_with_billed_amount_adjusts_settlement(gateway: Gateway) -> N
     (entry,) = LedgerEntry.select().where(LedgerEntry.attempt == attempt.attempt_id, LedgerEntry.kind == "adjust")
     assert "free of charge" in entry.why
     assert ledger_check.find_ledger_inconsistencies() == []
+
+
+def test_the_command_corrects_an_amount_and_keeps_its_explanation(gateway: Gateway) -> None:
+    assumed()
+    (drift,) = listed(gateway)
+    environment = {"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(TokenScope.ADMIN)}
+    for arguments in (["see the invoice", "--billed", "3000"], ["--billed", "3"]):
+        outcome = CliRunner().invoke(cli, ["drifts", "explain", str(drift["drift_id"]), *arguments], env=environment)
+        assert outcome.exit_code == 0, outcome.output
+    (corrected,) = listed(gateway, "?all=true")
+    assert (corrected["explanation"], corrected["settled_credits"]) == ("see the invoice", 3)
 
 
 def test_manual_amount_can_be_revised_but_provider_amount_cannot(gateway: Gateway) -> None:
@@ -123,6 +136,7 @@ def test_the_correction_closes_the_second_drift_that_an_earlier_release_opened(g
     [
         ("[]", 422),
         ("{}", 422),
+        ('{"billed_credits": 3}', 422),
         ('{"explanation": " "}', 422),
         ('{"explanation": 7}', 422),
         ('{"explanation": "a", "why": 1}', 422),

@@ -1,0 +1,28 @@
+"""The cost that an admin enters for a billing discrepancy, in a real browser."""
+
+from playwright.sync_api import expect
+
+from tests.support.browser_cases import PHONE_AND_DESKTOP
+
+
+@PHONE_AND_DESKTOP
+def test_a_mistyped_cost_is_listed_and_corrected_without_a_new_explanation(visit, capture):
+    page = visit.log_in()
+    page.goto(f"{visit.gateway.url}/dashboard/drifts/1")
+    page.get_by_role("textbox", name="Explanation").fill("See the invoice")
+    page.get_by_label("Actual cost in credits").fill("30000")
+    page.get_by_role("button", name="Save").click()
+    page.get_by_role("link", name="Back to discrepancies").click()
+    row = page.locator("#drift-1")
+    expect(row.locator("[data-label='Counted in budgets']")).to_contain_text("30,000 credits")
+    expect(row).to_contain_text("Check the cost")
+    capture(page, "mistyped-cost")
+
+    row.get_by_role("link").first.click()
+    page.get_by_label("Actual cost in credits").fill("30")
+    page.get_by_role("button", name="Save").click()
+    page.get_by_role("link", name="Explained", exact=True).click()
+
+    expect(row.locator("[data-label='Counted in budgets']")).to_contain_text(" 30 credits")
+    expect(row).to_contain_text("See the invoice")
+    expect(row).not_to_contain_text("Check the cost")
