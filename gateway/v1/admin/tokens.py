@@ -19,7 +19,7 @@ from domain.time_ranges import DEADLINE_RULE, parse_deadline
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json, validate_object
 from gateway.http.middleware import recheck_token
-from gateway.http.responses import GivenId, Id, Omittable, ResponseModel, Time
+from gateway.http.responses import GivenId, Id, ResponseModel, Time
 from gateway.http.text_formats import DeadlineText
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
@@ -103,9 +103,7 @@ class CreatedTokenResponse(TokenResponse):
     """A new token with its secret."""
 
     token: str = Field(repr=False, description="The secret. It is not stored, and cannot be shown again.")
-    note: Omittable[str] = Field(
-        None, description="A warning for people, if the token starts a tenant that resembles another."
-    )
+    note: str | None = Field(description="A warning for people, if the token starts a tenant that resembles another.")
 
 
 class TokensResponse(ResponseModel):

@@ -104,7 +104,7 @@ def test_a_budget_is_listed_as_limiting_nobody_until_its_tenant_has_a_token(gate
 def test_a_new_token_names_the_tenant_that_its_own_resembles(gateway, tenant, meant):
     run(gateway, "budget", "set", "5", "--budget", "tenant:initech")
     body = {"name": "new", "scope": "submit", "tenant": tenant}
-    note = gateway.client(TokenScope.ADMIN).post("/v1/tokens", json=body).raise_for_status().json().get("note")
+    note = gateway.client(TokenScope.ADMIN).post("/v1/tokens", json=body).raise_for_status().json()["note"]
     assert note is None if meant is None else meant in note
 
 

@@ -46,7 +46,7 @@ def test_token_is_created_listed_and_revoked(gateway):
     assert find_bearer(secret, host_now() + timedelta(days=91)) is None
     listed = http.get("/v1/tokens").json()["items"]
     assert [one["name"] for one in listed] == ["root", "uploads"]
-    assert listed[1] | {"last_used_at": None} == created
+    assert listed[1] | {"last_used_at": None, "note": None} == created
     assert created["status"] == "active"
 
     revoked = http.delete(f"/v1/tokens/{created['token_id']}").raise_for_status().json()
