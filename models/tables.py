@@ -159,6 +159,8 @@ class Job(Base):
     """Set if the job does not follow the active mode: its request chose one, or it must stay local."""
     is_kept_local = BooleanField(default=False)
     """Local mode was chosen for it, so its retries stay local too (`models.jobs.local_choices`)."""
+    inherits_choice = BooleanField(default=False)
+    """It is kept local by a switch of mode or by an earlier choice, and not because its own request said so."""
     documents_only = BooleanField(default=False)
     """The file is uploaded only if it is a document."""
     split = BooleanField(default=False)

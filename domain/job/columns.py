@@ -27,6 +27,7 @@ class JobColumns(TypedDict, total=False):
     tags: Sequence[str]
     mode: Mode
     is_kept_local: bool
+    inherits_choice: bool
     joined_by: Caller
     pages: int | None
     pages_guessed: bool

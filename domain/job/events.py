@@ -458,11 +458,12 @@ class SurplusFound(Event):
 
 
 class Cancelled(Event):
-    """A user cancelled the job or deleted its document. `note` is added to the job's message."""
+    """A user cancelled the job or deleted its document. `note` is added to its message, and `code` to its history."""
 
     initiator: str
     only_if_unsent: bool = False
     note: str | None = None
+    code: str | None = None
 
 
 class Joined(Event):

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from domain.errors import RequestConflict, RequestRejected
+from domain.job.callers import Caller
 from domain.settings import Mode
 
 MODE_CONFLICTS: Final = frozenset({"not_local", "stays_local"})
@@ -23,11 +24,13 @@ class EffectiveMode:
     Attributes:
         source: where it was set, in words.
         is_local_by_choice: a setting or ``mode set`` names local mode.
+        is_local_by_switch: ``mode set`` does.
     """
 
     mode: Mode
     source: str
     is_local_by_choice: bool = False
+    is_local_by_switch: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -59,19 +62,28 @@ class JobMode(NamedTuple):
 
     mode: Mode | None
     is_kept_local: bool = False
+    inherits_choice: bool = False
 
 
 KEPT_LOCAL: Final = JobMode(Mode.LOCAL, is_kept_local=True)
+STILL_LOCAL: Final = JobMode(Mode.LOCAL, is_kept_local=True, inherits_choice=True)
+"""The job is kept local by the switch or by an earlier choice. Its request makes no choice of its own."""
 LOCAL_ONCE: Final = JobMode(Mode.LOCAL)
 """The job stays local, but that is no choice: its retry, a redo or a later run may upload the file."""
 
 
-def choose_job_mode(requested: Mode | None, flags: LocalFlags, active: EffectiveMode) -> JobMode:
+def choose_job_mode(
+    requested: Mode | None, flags: LocalFlags, active: EffectiveMode, caller: Caller = Caller.OTHER
+) -> JobMode:
     """Decide the mode of a new job that no earlier choice binds.
 
     Raises:
         RequestConflict: the request has `only_if_local`, and the job would go to the provider.
     """
+    # Under a switch, `parse` sends `keep_local` for every file. It reports a choice of its own separately.
+    is_own_choice = flags.keep_local and caller is not Caller.COMMAND
+    if requested is None and active.is_local_by_switch and not is_own_choice:
+        return STILL_LOCAL
     follows_choice = requested is None and active.is_local_by_choice
     if flags.keep_local or requested is Mode.LOCAL or follows_choice:
         return KEPT_LOCAL

@@ -19,8 +19,7 @@ from domain.settings import Mode
 
 PROVIDER_MODES: Final = (Mode.REAL, Mode.HYBRID)
 TAKEN_BY_LOCAL_MODE: Final = "taken_by_local_mode"
-"""The `code` of the history entry of a job that was accepted for the provider, and then parsed in local mode."""
-_HOW_TO_END: Final = "An admin ends that with 'parsegate mode set real'."
+"""The `code` of a history entry: the job was accepted for the provider, and then local mode parsed or cancelled it."""
 
 
 @dataclass(frozen=True)
@@ -36,10 +35,14 @@ class LocalSwitch:
 
     def cancellation(self) -> Cancelled:
         """The event for a job that it `stops`. A range that was sent is paid for, so that is finished first."""
-        note = f"The server was switched to local mode. {_HOW_TO_END} The job can then be retried."
-        return Cancelled(initiator=self.initiator, only_if_unsent=True, note=note)
+        # The note is stored, so it must stay true after the switch back.
+        note = "A switch to local mode cancelled it. A retry works whenever the server uses LlamaParse."
+        return Cancelled(initiator=self.initiator, only_if_unsent=True, note=note, code=TAKEN_BY_LOCAL_MODE)
 
     def refusal(self) -> RequestConflict:
         """The error for a redo, and for the retry of a job that it `stops`."""
-        message = f"The server was switched to local mode, so this is not uploaded. {_HOW_TO_END}"
+        message = (
+            "The server was switched to local mode, so this is not uploaded. "
+            "An admin ends that with 'parsegate mode set real'."
+        )
         return RequestConflict(message, reason="stays_local")

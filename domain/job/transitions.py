@@ -325,6 +325,7 @@ def _ingest_started(event: events.IngestStarted, change: Change) -> None:
     if event.is_local_by_choice:
         change.job["mode"] = Mode.LOCAL
         change.job["is_kept_local"] = True
+        change.job["inherits_choice"] = True
     if event.pages is not None:
         change.job["pages"] = event.pages
 
@@ -546,7 +547,7 @@ def _cancelled(event: events.Cancelled, change: Change) -> None:
     _require(change.state in UNSENT or not event.only_if_unsent)
     why = CANCELLED_BY + event.initiator
     _stop(change, why)
-    change.move_job(JobState.CANCELLED, event.initiator, why, None)
+    change.move_job(JobState.CANCELLED, event.initiator, why, None, event.code)
     notes = [] if event.note is None else [event.note]
     if event.only_if_unsent and any(attempt.base_url for attempt in change.snapshot.recent):
         notes.append(WAS_UPLOADED)

@@ -8,12 +8,13 @@ from domain.errors import FAILURES_BEFORE_PARSING, NotFound, RequestConflict, St
 from domain.job.document_extensions import has_document_extension
 from domain.job.fallback import has_mock_pages
 from domain.job.local_only import has_local_only_tag
-from domain.job.states import JobState
+from domain.job.states import FINAL, JobState
 from gateway.dashboard.words.labels import counted
 from gateway.dependencies import Dependencies
 from gateway.v1.documents.redo_candidates import is_never_uploaded
 from models.jobs.local_choices import check_not_tagged, jobs_of_submission, mode_kept_by_retry
 from models.jobs.redo import WITHOUT_RESULT
+from models.jobs.unbought import find_taken_job
 from models.tables import Document, Job
 from parsegate_local.examined_file import ExaminedFile
 
@@ -32,7 +33,9 @@ def would_fail_again(job: Job) -> bool:
 
 
 def has_pages_to_buy(last: Job) -> bool:
-    """Whether a document's latest job has a local result, or ended without a result after one or in local mode."""
+    """Whether a document's latest job has a local result, or lacks a whole one after that or because of local mode."""
+    if last.state in FINAL and find_taken_job(last) is not None:
+        return True
     if last.state not in WITHOUT_RESULT:
         return last.state == JobState.COMPLETED and has_mock_pages(last)
     was_local = any(job.is_kept_local or has_mock_pages(job) for job in jobs_of_submission(last))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
+from datetime import timedelta
 from functools import partial
 from typing import Any, Final
 
@@ -37,11 +38,13 @@ from gateway.v1.admin.operations import ModeResource, check_mode
 from gateway.webhooks.rejections import RejectionLog
 from models.admin.credit_outage import is_out_of_credits
 from models.admin.rejected_webhooks import count_rejections, latest_rejections
+from models.admin.runtime_settings import read_flags
 from models.admin.tokens import TokenScope
 from models.db.database import server_now
-from models.jobs.fallbacks import RECENT_DAYS, REDO_COMMAND, count_fallbacks, list_fallbacks, list_taken
+from models.jobs.fallbacks import RECENT_DAYS, REDO_COMMAND, count_fallbacks, list_fallbacks
 from models.jobs.listing import JobFilter, list_jobs
-from models.jobs.local_switch import count_waiting_jobs
+from models.jobs.local_switch import count_exempt_jobs, count_waiting_jobs
+from models.jobs.unbought import LISTED_DAYS, count_unbought, list_unbought
 from models.ratelimit.breakers import list_breakers
 from models.ratelimit.status import WaitingJob, list_limits, list_waiting_jobs
 from models.tables import Job
@@ -52,7 +55,8 @@ MAX_REJECTED: Final = 100
 MODES: Final[Mapping[Mode, str]] = {
     Mode.REAL: "Documents go to LlamaParse, and wait if it is unavailable.",
     Mode.HYBRID: "Documents go to LlamaParse. During an outage, the local parser stands in.",
-    Mode.LOCAL: "Nothing is sent to LlamaParse, and nothing is billed.",
+    Mode.LOCAL: "Documents are parsed locally, for free. One exception: a new job for which an admin token asks for "
+    "the mode real or hybrid is still sent to LlamaParse, and billed.",
 }
 
 
@@ -96,7 +100,8 @@ class ServicePage(Page):
         waiting = await run_in(self._pool, count_waiting_jobs)
         if not any(waiting):
             return False
-        await self._render_page(req, resp, "mode_review.html", lambda *_: {"waiting": waiting, "mode": Mode.LOCAL})
+        context = {"waiting": waiting, "mode": Mode.LOCAL, "description": MODES[Mode.LOCAL]}
+        await self._render_page(req, resp, "mode_review.html", lambda *_: context)
         return True
 
     def _load(
@@ -111,16 +116,15 @@ class ServicePage(Page):
         visible = list_jobs(JobFilter(job_ids=[each.job_id for each in waiting]), MAX_WAITING)
         jobs = {job.job_id: job for job in visible}
         mode = self._mode.show()
-        taken = [] if mode.mode is Mode.LOCAL else list_taken(viewer.reach, formatter.now, MAX_JOBS)
         return {
+            **(_exempt_jobs(viewer, formatter) if mode.is_local_by_choice else {}),
+            **({} if mode.mode is Mode.LOCAL else _unbought_documents(req, viewer, formatter)),
             "mode": mode,
             "is_out_of_credits": is_out_of_credits(mode.mode, formatter.now),
             "fallback_count": count_fallbacks(viewer.reach, formatter.now),
             "fallbacks": Paging(req, "fallbacks", MAX_FALLBACKS).read(
                 partial(list_fallbacks, viewer.reach, formatter.now)
             ),
-            "taken": taken,
-            "taken_page": Paging(req, "taken", MAX_FALLBACKS).cut(taken),
             "waiting_page": waiting_page,
             "fallback_days": RECENT_DAYS,
             "redo_command": REDO_COMMAND,
@@ -137,6 +141,24 @@ class ServicePage(Page):
                 if (job := jobs.get(each.job_id))
             ],
         }
+
+
+def _exempt_jobs(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+    """How many jobs asked for the provider in spite of local mode. A setting does not record when that began."""
+    switch = read_flags().local_switch
+    since = formatter.now - timedelta(days=RECENT_DAYS) if switch is None else switch.at
+    return {"exempt_count": count_exempt_jobs(viewer.reach, since), "exempt_since": formatter.time(since)}
+
+
+def _unbought_documents(req: falcon.asgi.Request, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+    """What local mode left without a paid result. One review takes at most `MAX_JOBS` of them."""
+    taken = list_unbought(viewer.reach, formatter.now, MAX_JOBS)
+    return {
+        "taken": taken,
+        "taken_count": len(taken) if len(taken) < MAX_JOBS else count_unbought(viewer.reach, formatter.now),
+        "taken_page": Paging(req, "taken", MAX_FALLBACKS).cut(taken),
+        "taken_days": LISTED_DAYS,
+    }
 
 
 def _with_budget_cause(waiting: WaitingJob, job: Job) -> WaitingJob:

@@ -59,7 +59,8 @@ class Flags:
         if switch is not None and _applies(switch, of_workers, names_local_mode=names_local_mode):
             mode = Mode(switch.value["mode"])
             source = f"set by {switch.changed_by} at {format_local(switch.changed_at, zone)}"
-            return EffectiveMode(mode, source, is_local_by_choice=mode is Mode.LOCAL)
+            is_local = mode is Mode.LOCAL
+            return EffectiveMode(mode, source, is_local_by_choice=is_local, is_local_by_switch=is_local)
         if names_local_mode:
             return EffectiveMode(Mode.LOCAL, source, is_local_by_choice=True)
         if of_workers is not configured:

@@ -22,7 +22,15 @@ from domain.job.callers import Caller
 from domain.job.coverage import retryable_pages
 from domain.job.fallback import has_mock_pages, was_meant_to_be_local
 from domain.job.known_files import KnownFiles, Restriction
-from domain.job.local_choice import KEPT_LOCAL, LOCAL_ONCE, EffectiveMode, JobMode, LocalFlags, choose_job_mode
+from domain.job.local_choice import (
+    KEPT_LOCAL,
+    LOCAL_ONCE,
+    STILL_LOCAL,
+    EffectiveMode,
+    JobMode,
+    LocalFlags,
+    choose_job_mode,
+)
 from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag
 from domain.job.local_switch import PROVIDER_MODES
 from domain.job.states import JobState
@@ -39,18 +47,29 @@ from models.jobs.local_only import (
     is_local_only,
     was_uploaded,
 )
+from models.jobs.unbought import find_taken_job
 from models.tables import Document, Job, LocalChoice
 
 _NEVER: Final = datetime.min.replace(tzinfo=UTC)
-_STILL: Final = datetime.max.replace(tzinfo=UTC)
 
 
 @dataclass
 class _History:
-    """When a tenant last chose local mode for a file, and when it last asked for pages that the provider parsed."""
+    """When a tenant last chose local mode for a file, and when it last asked for pages that the provider parsed.
+
+    Attributes:
+        requested_at: like `chosen_at`, without the jobs that only inherit a choice, as from a switch of mode.
+        has_whole_result: a stored result has every page that was asked for, which outweighs every choice.
+    """
 
     chosen_at: datetime = _NEVER
+    requested_at: datetime = _NEVER
     bought_at: datetime = _NEVER
+    has_whole_result: bool = False
+
+    @property
+    def is_kept(self) -> bool:
+        return self.chosen_at > self.bought_at and not self.has_whole_result
 
 
 _Histories = defaultdict[tuple[str, str], _History]
@@ -92,7 +111,7 @@ def find_unbought_contents(hashes: Collection[str], reach: Reach) -> set[str]:
     histories = _Histories(_History)
     for some in chunked(hashes, IDS_PER_QUERY):
         _read_jobs(histories, content_hash(), some, reach)
-    return set(hashes) - {file for (file, _), history in histories.items() if history.bought_at == _STILL}
+    return set(hashes) - {file for (file, _), history in histories.items() if history.has_whole_result}
 
 
 def find_kept_sources(urls: Sequence[str], reach: Reach) -> set[str]:
@@ -110,7 +129,7 @@ def source_key(url: str) -> str:
 
 
 def _kept_files(histories: _Histories) -> set[str]:
-    return {file for (file, _), history in histories.items() if history.chosen_at > history.bought_at}
+    return {file for (file, _), history in histories.items() if history.is_kept}
 
 
 def _read_choices(histories: _Histories, files_by_key: Mapping[str, str], reach: Reach) -> None:
@@ -121,6 +140,7 @@ def _read_choices(histories: _Histories, files_by_key: Mapping[str, str], reach:
         if reach.covers(choice.tenant, choice.user_id):
             history = histories[files_by_key[choice.sha256], choice.tenant]
             history.chosen_at = max(history.chosen_at, choice.chosen_at)
+            history.requested_at = max(history.requested_at, choice.chosen_at)
 
 
 def _read_jobs(histories: _Histories, key: Any, values: Sequence[str], reach: Reach) -> None:
@@ -130,8 +150,9 @@ def _read_jobs(histories: _Histories, key: Any, values: Sequence[str], reach: Re
     is_bought = has_provider_pages() & ~Job.simulated
     of_document = (key.alias("file"), Document.tenant, Document.user_id, Document.deleted_at)
     of_job = (Job.created_at, Job.state, Job.options, Case(None, [(is_bought, 1)], 0).alias("is_bought"))
+    inherits_choice = Case(None, [(Job.inherits_choice & ~has_deleted_tag, 1)], 0).alias("is_inherited")
     # The reach is not part of the query, or the database might prefer the index of a user's documents.
-    query = Job.select(*of_document, *of_job).join(Document)
+    query = Job.select(*of_document, *of_job, inherits_choice).join(Document)
     with reading():
         rows: list[Any] = list(query.where(key.in_(values), Job.replaced_by.is_null(), is_choice | is_bought).objects())
     for row in rows:
@@ -140,10 +161,13 @@ def _read_jobs(histories: _Histories, key: Any, values: Sequence[str], reach: Re
         history = histories[row.file, row.tenant]
         if not row.is_bought:
             history.chosen_at = max(history.chosen_at, row.created_at)
+            if not row.is_inherited:
+                history.requested_at = max(history.requested_at, row.created_at)
             continue
         # A whole stored result outweighs every choice. Any other leaves pages to buy, so a later choice counts.
         is_whole = row.state == JobState.COMPLETED and not row.options.get("page_ranges")
-        history.bought_at = max(history.bought_at, _STILL if is_whole and row.deleted_at is None else row.created_at)
+        history.has_whole_result |= is_whole and row.deleted_at is None
+        history.bought_at = max(history.bought_at, row.created_at)
 
 
 def mode_for_retry(job: Job, last: Job, flags: LocalFlags, active: EffectiveMode) -> JobMode:
@@ -170,18 +194,27 @@ def mode_for_retry(job: Job, last: Job, flags: LocalFlags, active: EffectiveMode
     kept = mode_kept_by_retry(job, last)
     if kept is None:
         return choose_job_mode(requested, flags, active)
+    if last.state == JobState.COMPLETED and last.pages_guessed and retryable_pages(last):
+        raise RequestConflict(
+            "The document is kept local, and only LlamaParse can add the pages that it lacks. To buy them, retry it "
+            "with --upload-local, or choose Parse with LlamaParse on its page in the dashboard.",
+            reason="stays_local",
+        )
+    if kept.is_kept_local or active.is_local_by_switch:
+        return STILL_LOCAL
     return KEPT_LOCAL if active.is_local_by_choice else kept
 
 
 def mode_kept_by_retry(job: Job, last: Job) -> JobMode | None:
     """The local mode that a plain retry has on any server, or None if it may upload the file."""
+    if job.job_id == last.job_id and _was_cancelled_by_switch(last):
+        is_tagged = _find_restriction(last, lifts_choice=True) is not None
+        return STILL_LOCAL if is_tagged or _has_other_choice(last) else None
     if _has_reached_provider(last):
         return None
     jobs = jobs_of_submission(last)
-    # A command or the dashboard picked the file up for a person, so choices for its bytes count too.
-    is_of_person = jobs[0].requested_by is Caller.COMMAND or jobs[0].documents_only
-    if any(each.is_kept_local for each in jobs) or _find_restriction(last, lifts_choice=not is_of_person):
-        return KEPT_LOCAL
+    if any(each.is_kept_local for each in jobs) or _find_restriction(last, lifts_choice=not _is_of_person(jobs[0])):
+        return STILL_LOCAL
     if job.mode not in PROVIDER_MODES and _has_whole_local_result(jobs):
         return LOCAL_ONCE
     return None
@@ -193,6 +226,43 @@ def check_not_tagged(last: Job) -> None:
         raise RequestConflict(
             f"A document with this file has the tag {LOCAL_ONLY_TAG}, so it is not uploaded.", reason="stays_local"
         )
+
+
+def check_only_switched(last: Job) -> None:
+    """Raise `RequestConflict` if a switch took the job's document, and local mode was also chosen for its file."""
+    taken = find_taken_job(last)
+    if taken is not None and _has_other_choice(taken):
+        raise RequestConflict(
+            "Local mode was also chosen for this file, apart from the switch, so it stays local. "
+            "To buy it anyway, open the job and choose Parse with LlamaParse.",
+            reason="stays_local",
+        )
+
+
+def _was_cancelled_by_switch(job: Job) -> bool:
+    return job.state == JobState.CANCELLED and job.mode in PROVIDER_MODES and find_taken_job(job) == job
+
+
+def _has_other_choice(taken: Job) -> bool:
+    """Whether anything but a switch chose local mode for the file of a job that a switch took."""
+    document = taken.document
+    reach = _reach_of(taken)
+    histories = _Histories(_History)
+    if document.content_sha256 is not None:
+        _read_jobs(histories, content_hash(), [document.content_sha256], reach)
+        _read_choices(histories, {document.content_sha256: document.content_sha256}, reach)
+    elif document.source is not None:
+        _read_jobs(histories, Document.source, [document.source], reach)
+        _read_choices(histories, {source_key(document.source): document.source}, reach)
+    # Only a program's plain submission gets to the provider without lifting the choices before it.
+    lifts_choices = taken.mode in PROVIDER_MODES or taken.redoes is not None or _is_of_person(taken)
+    lifted_at = taken.created_at if lifts_choices else _NEVER
+    return any(history.requested_at > max(lifted_at, history.bought_at) for history in histories.values())
+
+
+def _is_of_person(first: Job) -> bool:
+    """Whether a command or the dashboard picked the file up for a person, so that choices for its bytes count."""
+    return first.requested_by is Caller.COMMAND or bool(first.documents_only)
 
 
 def jobs_of_submission(last: Job) -> list[Job]:
@@ -211,13 +281,16 @@ def _has_reached_provider(last: Job) -> bool:
 
 
 def _find_restriction(job: Job, *, lifts_choice: bool) -> Restriction | None:
-    """What keeps the bytes of a job's file local. A private job must not reveal what other users have."""
-    document = job.document
-    content = document.content_sha256
+    """What keeps the bytes of a job's file local."""
+    content = job.document.content_sha256
     if content is None:
         return None
-    reach = Reach(document.tenant, document.user_id if job.is_private else None)
-    return find_known_files([content], reach).restriction_of(content, lifts_choice=lifts_choice)
+    return find_known_files([content], _reach_of(job)).restriction_of(content, lifts_choice=lifts_choice)
+
+
+def _reach_of(job: Job) -> Reach:
+    """Whose tags and choices bind a job. A private job must not reveal what other users have."""
+    return Reach(job.document.tenant, job.document.user_id if job.is_private else None)
 
 
 def _has_whole_local_result(jobs: Sequence[Job]) -> bool:

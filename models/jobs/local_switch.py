@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from datetime import datetime
+from typing import Any, Final, NamedTuple
+
+from peewee import SQL
 
 from domain.job.local_switch import PROVIDER_MODES, LocalSwitch
+from domain.reach import Reach
 from models.db.database import reading
 from models.jobs.local_only import follows_mode, is_local_only, is_unsent
+from models.jobs.unresolved import few_within
 from models.lifecycle import Environment, apply
 from models.tables import Job
+
+_IS_FOR_PROVIDER: Final = "mode IN ('real', 'hybrid')"
+"""The condition of the index `job_for_provider`. With parameters in it, the database could not use the index."""
 
 
 class WaitingJobs(NamedTuple):
@@ -30,6 +38,13 @@ def cancel_stopped_jobs(switch: LocalSwitch, environment: Environment) -> int:
         jobs = list(_jobs_for_provider())
     outcomes = [apply(job.job_id, switch.cancellation(), environment) for job in jobs if switch.stops(job)]
     return sum(map(bool, outcomes))
+
+
+def count_exempt_jobs(reach: Reach, since: datetime) -> int:
+    """Count the jobs that asked for the provider from a time on. Local mode does not stop such new jobs."""
+    query = Job.select().where(SQL(_IS_FOR_PROVIDER), Job.created_at >= since, ~is_local_only())
+    with reading():
+        return int(few_within(query, reach).count())
 
 
 def _jobs_for_provider() -> Any:

@@ -210,7 +210,7 @@ def _job_columns(submission: Submission, document_id: UUID) -> dict[str, Any]:
 def _mode_of_new_job(submission: Submission) -> JobMode:
     """The mode is read without a cache, so that a switch binds the very next submission."""
     active = mode_of_process(submission.receiver_settings)
-    return choose_job_mode(submission.mode, submission.local_flags, active)
+    return choose_job_mode(submission.mode, submission.local_flags, active, caller_of(submission.correlation_id))
 
 
 def _lock_latest_job(document_id: UUID, submission: Submission) -> Job:

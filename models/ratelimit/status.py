@@ -105,7 +105,8 @@ def list_waiting_jobs(
     permits: Any = Permit.select(Permit.job_id, Permit.group, Permit.at, Permit.why).join(
         Job, on=(Permit.job_id == Job.job_id)
     )
-    permits = permits.where(IS_WAITING).order_by(Permit.at, Permit.permit_id)
+    # The permit of a cancelled job stays until the scheduler's next pass.
+    permits = permits.where(IS_WAITING, Job.state != JobState.CANCELLED).order_by(Permit.at, Permit.permit_id)
     jobs = waiting_jobs()
     has_reason = Job.message.is_null(False) & Job.queue_rank.is_null() & Job.state.in_(_BEFORE_SENT)
     with_permit = Permit.select(Permit.job_id).where(IS_WAITING, Permit.job_id.is_null(False))

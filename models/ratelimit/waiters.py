@@ -88,10 +88,9 @@ def delete_unneeded(now: datetime, *, local: bool) -> None:
         waits = Job.job_id.in_(Permit.select(Permit.job_id).where(to_send))
         Job.update(due_at=now).where(waits, Job.mode.is_null(), Job.state == JobState.RESERVED).execute()
         Permit.delete().where(to_send, Permit.job_id.in_(Job.select(Job.job_id).where(Job.mode.is_null()))).execute()
-    else:
-        is_ready = (Attempt.state == AttemptState.OPEN) & (Job.state == JobState.RESERVED)
-        ready = Attempt.select(Attempt.attempt_id).join(Job).where(is_ready)
-        Permit.delete().where(to_send, Permit.holder.not_in(ready)).execute()
+    is_ready = (Attempt.state == AttemptState.OPEN) & (Job.state == JobState.RESERVED)
+    ready = Attempt.select(Attempt.attempt_id).join(Job).where(is_ready)
+    Permit.delete().where(to_send, Permit.holder.not_in(ready)).execute()
     unfinished = Job.select(Job.job_id).where(Job.due_at.is_null(False))
     unsettled = Attempt.select(Attempt.job).where(Attempt.due_at.is_null(False))
     is_done = Permit.job_id.is_null(False) & Permit.job_id.not_in(unfinished) & Permit.job_id.not_in(unsettled)

@@ -67,6 +67,7 @@ class CommandMode:
         given: by ``--mode``.
         is_local: the local parser gets every file, by choice or because the server has no API key.
         is_local_by_choice: the flag, the command's setting or the server chose local mode.
+        is_own_choice: the flag or the command's setting did.
         overrides_server: only the command's setting makes it local.
         has_upload_flag: ``--upload-local``.
         obeys_switch: it asked for the provider before any switch to local mode, so such a switch stops its uploads.
@@ -75,6 +76,7 @@ class CommandMode:
     given: Mode | None = None
     is_local: bool = False
     is_local_by_choice: bool = False
+    is_own_choice: bool = False
     overrides_server: bool = False
     has_upload_flag: bool = False
     obeys_switch: bool = False
@@ -97,6 +99,7 @@ class CommandMode:
             given,
             is_local=is_local,
             is_local_by_choice=is_choice,
+            is_own_choice=given is Mode.LOCAL or (given is None and settings.names_local_mode),
             overrides_server=given is None and is_local and not is_server_local,
             has_upload_flag=upload_local,
             obeys_switch=given in PROVIDER_MODES and not is_server_local,

@@ -140,6 +140,6 @@ def test_status_leads_to_every_job_that_a_switch_took(visit):
     Job.update(provenance="mock", in_local_mode=True).execute()
     page = open_page(visit, "service")
     assert [len(names) for names in read_both_pages(page, "#taken", ".file")] == [20, 2]
-    page.get_by_role("link", name="Next local results").click()
+    page.get_by_role("link", name="Next documents").click()
     expect(page.locator("#taken .file")).to_have_count(2)
     expect(page.locator("#taken button")).to_have_text("Parse 22 documents with LlamaParse")

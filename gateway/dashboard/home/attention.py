@@ -24,7 +24,8 @@ from models.admin.gauges import overdue_s
 from models.admin.rejected_webhooks import count_recent_rejections
 from models.admin.runtime_settings import read_flags
 from models.admin.tokens import list_expiring
-from models.jobs.fallbacks import count_fallbacks, count_taken
+from models.jobs.fallbacks import count_fallbacks
+from models.jobs.unbought import count_unbought
 from models.jobs.unresolved import (
     count_deferred,
     count_unresolved,
@@ -180,11 +181,10 @@ def _fallback_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
 
 
 def _taken_items(viewer: Viewer, formatter: Formatter, mode: Mode) -> Iterator[Item]:
-    if mode is not Mode.LOCAL and (count := count_taken(viewer.reach, formatter.now, MAX_COUNT + 1)):
+    if mode is not Mode.LOCAL and (count := count_unbought(viewer.reach, formatter.now, MAX_COUNT + 1)):
         detail = "Local mode began while these documents waited for LlamaParse."
-        yield Item(
-            "taken", f"{counted_jobs(count)} got a local result", detail, "Buy them", f"{url(SERVICE_PATH)}#taken"
-        )
+        link = f"{url(SERVICE_PATH)}#taken"
+        yield Item("taken", f"{counted_jobs(count)} left without a paid result", detail, "Buy them", link)
 
 
 def _billing_items(today: MoneyOverview) -> Iterator[Item]:

@@ -35,6 +35,7 @@ from gateway.v1.documents.actions import JobCancel, JobRetry
 from gateway.v1.documents.retry_quote import RetryQuote, RetryQuotes
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.listing import list_jobs
+from models.jobs.local_choices import check_only_switched
 from models.jobs.redo import WITHOUT_RESULT, check_retryable
 from models.tables import Job
 
@@ -125,12 +126,18 @@ class BulkAction(Page):
                 job = changeable_job(job_id, bearer)
                 _check_eligible(action, job)
                 if action is not Action.CANCEL:
-                    check_offer(self._dependencies, job, is_purchase=action is Action.BUY)
+                    self._check_offer(action, job)
             except ITEM_ERRORS as error:
                 skipped.append(_failure(job_id, job, error))
             else:
                 jobs.append(job)
         return jobs, skipped
+
+    def _check_offer(self, action: Action, job: Job) -> None:
+        """Run for the review and again for the action, because a file may be tagged or chosen in between."""
+        check_offer(self._dependencies, job, is_purchase=action is Action.BUY)
+        if action is Action.BUY:
+            check_only_switched(job)
 
     async def _quote(
         self, action: Action, jobs: Sequence[Job], bearer: Bearer
@@ -159,7 +166,7 @@ class BulkAction(Page):
             if action is Action.CANCEL:
                 await run_in(pool, self._cancel.cancel, job_id, bearer)
                 return ActionResult(job.document.filename, job_id)
-            await run_in(pool, check_offer, self._dependencies, job, is_purchase=action is Action.BUY)
+            await run_in(pool, self._check_offer, action, job)
             fields = [("upload_local", True) if action is Action.BUY else ("only_if_local", value == LOCAL)]
             retry, is_repeat = await self._retry.retry(job_id, bearer, fields=fields, only_once=True)
         except ITEM_ERRORS as error:

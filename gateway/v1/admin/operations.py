@@ -35,9 +35,9 @@ from models.admin.runtime_settings import clear_exhausted, instance_id, read_exh
 from models.admin.tokens import TokenScope
 from models.db.database import server_now
 from models.db.startup import find_missing_setting
-from models.jobs.fallbacks import RECENT_DAYS, count_taken
 from models.jobs.local_switch import cancel_stopped_jobs, count_waiting_jobs
 from models.jobs.queue import wake_deferred, wake_next
+from models.jobs.unbought import LISTED_DAYS, count_unbought
 from models.lifecycle import Environment
 from models.migrations import check_schema
 from models.outbox.service_events import ServiceEvents
@@ -120,7 +120,9 @@ class SwitchResponse(ModeResponse):
         default=None, description="Unsent jobs without a mode of their own, which local mode parses locally."
     )
     unbought_jobs: Omittable[int] = Field(
-        default=None, description=f"On leaving local mode: the jobs that it took in the last {RECENT_DAYS} days."
+        default=None,
+        description=f"On leaving local mode: the documents that it parsed or cancelled in the last {LISTED_DAYS} days "
+        "while they waited for the provider, and that were not bought since.",
     )
 
 
@@ -220,7 +222,7 @@ class ModeResource(Resource):
             environment = Environment(now, instance_id(now), self._has_exchange)
             counts["cancelled_jobs"] = cancel_stopped_jobs(switch, environment)
         if mode is not Mode.LOCAL:
-            counts["unbought_jobs"] = count_taken(EVERYTHING, now)
+            counts["unbought_jobs"] = count_unbought(EVERYTHING, now)
             self._limiter(now).close_breakers()
             if clear_exhausted():
                 wake_deferred(now)

@@ -31,7 +31,7 @@ MODES = ("real", "mock", "hybrid")
 SWITCH_NOTES = {
     "taken_jobs": "The local parser takes {jobs}.",
     "cancelled_jobs": "Cancelled {jobs} that asked for LlamaParse. To list them: parsegate jobs list --state cancelled",
-    "unbought_jobs": "Local mode gave a local result to {jobs}. To see and buy them, open the dashboard's Status page.",
+    "unbought_jobs": "Local mode left {jobs} without a paid result. To buy them, open the dashboard's Status page.",
 }
 """What a switch did to other jobs, by the field of its response."""
 
@@ -156,7 +156,8 @@ def set_mode(name: str, as_json: bool) -> None:
 
     The change applies within a second. Switching to real or hybrid also retries the provider immediately, even if
     calls to it were paused. Local mode lasts until the next 'mode set', and the documents that it accepted stay local.
-    It also gives the waiting jobs to the local parser, and cancels those that asked for real or hybrid.
+    It also gives the waiting jobs to the local parser, and cancels those that asked for real or hybrid. A new job
+    for which an admin token asks for real or hybrid is still uploaded.
 
     Example: parsegate mode set hybrid
     """

@@ -16,8 +16,9 @@ from pydantic import SecretStr
 from actors.startup import store_configured_mode
 from domain.errors import ParsegateError
 from domain.settings import Mode
+from gateway.dependencies import host_now
 from models.admin.runtime_settings import Cached, read_flags
-from models.admin.tokens import TokenScope
+from models.admin.tokens import TokenScope, create_token
 from models.ratelimit.breakers import list_breakers
 from models.service_tables import Setting
 from parsegate.cli.parse.jobs import runner
@@ -184,10 +185,10 @@ class Installation(Site):
             return http.post("/v1/documents", files={"file": (Path(path).name, Path(path).read_bytes())}, data=fields)
 
     @contextmanager
-    def _visitor(self, scope=TokenScope.SUBMIT, tenant="default"):
+    def _visitor(self, scope=TokenScope.SUBMIT, tenant="default", user=None):
         visitor = Visitor(self.gateway)
         with visitor.http:
-            visitor.log_in(self.gateway.token(scope, tenant))
+            visitor.log_in(create_token(str(uuid4()), scope, now=host_now(), tenant=tenant, user_id=user))
             yield visitor
 
     def visit(self, path, tenant="default"):
@@ -204,10 +205,10 @@ class Installation(Site):
         """Confirm an action on the job list's selection."""
         return self.send_form("jobs/bulk", do=action, confirmed="on", **{f"job-{job_id}": "on" for job_id in job_ids})
 
-    def upload(self, *paths, **fields):
-        """Send the dashboard's upload form."""
+    def upload(self, *paths, user=None, **fields):
+        """Send the dashboard's upload form, with a token of the tenant or of one `user`."""
         files = [("file", (Path(path).name, Path(path).read_bytes())) for path in paths]
-        with self._visitor() as visitor:
+        with self._visitor(user=user) as visitor:
             data = {"form_key": visitor.form_key(), "document_id": str(uuid4()), **fields}
             return visitor.http.post("/dashboard/jobs", data=data, files=files, headers={"Origin": visitor.url})
 

@@ -53,6 +53,18 @@ def test_another_tenants_tag_does_not_bind_an_upload(site):
     site.assert_bought(content)
 
 
+def test_a_colleagues_tag_binds_an_upload(site):
+    write("tagged.pdf")
+    ordinary = write("ordinary.pdf")
+    site.post("tagged.pdf", user_id="bob", tags="local-only").raise_for_status()
+
+    page = site.upload("tagged.pdf", "ordinary.pdf", user="ada").text
+
+    [reason] = re.findall(r"Stays local</span> ([^<]+)", page)
+    assert "local-only" in reason
+    site.assert_bought(ordinary)
+
+
 def test_a_form_that_promised_local_mode_is_refused_after_a_switch(site):
     write("a.pdf")
     site.set_mode("mock")
@@ -121,13 +133,13 @@ def test_a_word_file_named_zip_can_be_bought(site):
     assert BUY in page_of(site, job_id)
 
 
-def test_the_switch_says_first_what_it_takes_and_later_how_to_buy_it(site):
-    contents = [write(name) for name in ("a.pdf", "b.pdf")]
-    write("asked.pdf")
-    write("chosen.pdf")
+def test_the_switch_says_first_what_it_takes_and_cancels(site):
+    for name in ("a.pdf", "b.pdf", "asked.pdf", "chosen.pdf"):
+        write(name)
     site.submit("asked.pdf", "--mode", "real")
     site.post("chosen.pdf", mode="mock")
-    job_ids = [site.post(name).json()["job_id"] for name in ("a.pdf", "b.pdf")]
+    site.post("a.pdf")
+    site.post("b.pdf")
 
     review = site.send_form("service", scope=TokenScope.ADMIN, mode="mock").text
     assert "2 waiting jobs will get a local result" in review
@@ -135,15 +147,6 @@ def test_the_switch_says_first_what_it_takes_and_later_how_to_buy_it(site):
     assert site.http.get("/v1/mode").json()["mode"] == "real"
     site.send_form("service", scope=TokenScope.ADMIN, mode="mock", confirmed="yes")
     site.assert_nothing_was_sent()
-
-    assert "2 waiting jobs" in site.command("mode", "set", "real").output
-    assert "service#taken" in site.visit("").text
-    listed = re.findall(r'name="job-([^"]+)"', site.visit("service").text)
-    assert sorted(listed) == sorted(job_ids)
-    assert 'id="taken"' not in site.visit("service", tenant="other").text
-    site.send_bulk("buy", *listed)
-    site.assert_bought(*contents)
-    assert 'id="taken"' not in site.visit("service").text
 
 
 def test_the_switch_needs_no_review_if_nothing_waits(site):

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
+from domain.job.states import JobState
 from parsegate.cli.local_mode import record_choices
 from parsegate.cli.parse.drive.comparison import Comparison
 from parsegate.cli.parse.inputs.finder import Input
@@ -60,8 +61,13 @@ class LocalChoices:
                     self._forget_earlier_places(item)
         if self.server.is_users_installation and not self.server.mode.uploads_local:
             add_local_files(file_hashes(contents))
-        if self.server.mode.is_local_by_choice:
-            unknown = [content for content in contents if content not in self.on_server]
+        if self.server.mode.is_own_choice:
+            # Also those that the server knows, since it may keep them local only because of a switch.
+            record_choices(self.server.client, file_hashes(contents), user_id)
+        elif self.server.mode.is_local_by_choice:
+            # The others get a new job, which tells the server that only its own mode keeps them local.
+            parsed = {self.versions[item].content for item in inputs if self._has_result(item)}
+            unknown = [content for content in contents if content in parsed and content not in self.on_server]
             record_choices(self.server.client, file_hashes(unknown), user_id)
 
     def remember_gone_files(self) -> None:
@@ -78,6 +84,10 @@ class LocalChoices:
         """Whether the output folder has a paid result of the input as it is now."""
         entry = self.manifest.by_source(item.source)
         return entry is not None and entry.is_paid and entry.content == self.versions[item].content
+
+    def _has_result(self, item: Input) -> bool:
+        entry = self.manifest.by_source(item.source)
+        return entry is not None and entry.state == JobState.COMPLETED and entry.content == self.versions[item].content
 
     def _is_remembered(self, item: Input) -> bool:
         """Whether the record has the input, or the server has the earlier version that this folder has parsed."""
