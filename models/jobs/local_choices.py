@@ -240,7 +240,10 @@ def check_only_switched(last: Job) -> None:
 
 
 def _was_cancelled_by_switch(job: Job) -> bool:
-    return job.state == JobState.CANCELLED and job.mode in PROVIDER_MODES and find_taken_job(job) == job
+    if job.state != JobState.CANCELLED or job.mode not in PROVIDER_MODES:
+        return False
+    taken = find_taken_job(job)
+    return taken is not None and taken.job_id == job.job_id
 
 
 def _has_other_choice(taken: Job) -> bool:
