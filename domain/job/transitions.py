@@ -40,6 +40,8 @@ JOINED: Final = "another caller"
 CANCELLED_BY: Final = "cancelled by "
 WAS_UPLOADED: Final = "Its file was already uploaded to LlamaParse, which keeps uploads for 48 hours."
 """Ends the message of a job that was cancelled after its upload, but before it was sent."""
+UPLOAD_BEGAN: Final = "An upload of its file had begun, so LlamaParse may have it. It keeps uploads for 48 hours."
+"""Takes its place unless the provider is known to have acknowledged the file."""
 REFUSED_PROBE: Final = "refused_probe"
 """The `code` of the history entry that defers a job again, because the provider account still has no credits."""
 _SOON: Final = timedelta(seconds=1)
@@ -549,8 +551,10 @@ def _cancelled(event: events.Cancelled, change: Change) -> None:
     _stop(change, why)
     change.move_job(JobState.CANCELLED, event.initiator, why, None, event.code)
     notes = [] if event.note is None else [event.note]
-    if event.only_if_unsent and any(attempt.base_url for attempt in change.snapshot.recent):
-        notes.append(WAS_UPLOADED)
+    uploads = [attempt for attempt in change.snapshot.recent if attempt.base_url]
+    if event.only_if_unsent and uploads:
+        has_arrived = any(attempt.file_id or attempt.provider_job_id for attempt in uploads)
+        notes.append(WAS_UPLOADED if has_arrived else UPLOAD_BEGAN)
     change.job |= {"reason": "cancelled", "message": f"{why}. {' '.join(notes)}" if notes else why}
     change.publishes = EventType.FAILED
     change.wakes_queue = True  # The job had a reservation, or was ahead of others.

@@ -25,13 +25,14 @@ def describe_uploads(job_ids: Sequence[UUID], reach: Reach, formatter: Formatter
 def _describe(job_id: UUID, upload: SentRow, formatter: Formatter) -> str:
     at = formatter.time(upload.sent_at)
     if upload.job_id == job_id:
-        sentences = [f"Sent to LlamaParse at {at}."]
-    elif upload.filename is None:
-        sentences = [f"A deleted job sent the same file to LlamaParse at {at}."]
+        action = "Sent" if upload.confirmed else "Began to send it"
     else:
-        sentences = [f"Another job sent the same file to LlamaParse at {at}."]
+        sender = "A deleted job" if upload.filename is None else "Another job"
+        verb = "sent" if upload.confirmed else "began to send"
+        action = f"{sender} {verb} the same file"
+    sentences = [f"{action} to LlamaParse at {at}."]
     if not upload.confirmed:
-        sentences.append("The upload began, but may not have arrived.")
+        sentences.append("It may not have arrived.")
     if upload.provider_copy in _COPIES:
         sentences.append(_COPIES[upload.provider_copy])
     return " ".join(sentences)

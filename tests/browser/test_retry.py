@@ -196,3 +196,16 @@ def test_a_routed_result_says_how_to_buy_its_free_pages(site, page, capture):
     page.goto("/dashboard")
     bought = site.world.run_until(Job.get(Job.job_id != job.job_id))
     assert (bought.local_pages, bought.paid_pages, bought.cost) == (0, 3, 6000)
+
+
+@pytest.mark.parametrize(("fault", "text"), [(1, "may have it"), (0, "was already uploaded")], ids=["5xx", "arrived"])
+def test_a_cancelled_job_says_that_its_file_was_uploaded_only_if_it_arrived(site, page, fault, text):
+    site.world.faults(upload_500=fault)
+    job = submit(site, "a.pdf")
+    site.world.handle_until("upload_file")
+    site.world.run_actor("upload_file", {"job_id": job.job_id})
+    site.http.post(f"/v1/documents/{job.job_id}/cancel-unsent").raise_for_status()
+
+    page.goto(f"/dashboard/jobs/{job.job_id}")
+
+    expect(page.locator(".when")).to_contain_text(text)

@@ -13,7 +13,7 @@ import click
 
 from domain.errors import RequestRejected
 from domain.job.states import UNSENT, JobState
-from domain.job.transitions import WAS_UPLOADED
+from domain.job.transitions import UPLOAD_BEGAN
 from parsegate.cli.budget_time import format_budget_time
 from parsegate.cli.parse.jobs.claims import Claim, advise_cancelling
 from parsegate.cli.parse.record.manifest import STATE_FOLDER, Entry, Manifest, open_manifest
@@ -95,7 +95,7 @@ class Withdrawal:
         return cls(job, paid_pages, may_be_billed)
 
     def describe(self) -> str | None:
-        """Say which paid pages are kept, or else warn if the provider has the file."""
+        """Say which paid pages are kept, or else warn if the provider may have the file."""
         job = self.job
         if self.paid_pages:
             kept = f"Parsegate keeps its {count(self.paid_pages, 'paid page')}"
@@ -104,7 +104,7 @@ class Withdrawal:
             return f"kept      {job.filename}: {kept}. A run that resumes it pays only for the rest."
         if not job.uploaded:
             return None
-        warning = f"warning   {job.filename}: {WAS_UPLOADED}"
+        warning = f"warning   {job.filename}: {UPLOAD_BEGAN}"
         if self.may_be_billed:
             return warning
         return f"{warning} 'parsegate jobs delete {job.job_id}' removes it sooner."
