@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any, Final
 
 from domain.errors import RequestRejected
@@ -13,6 +14,7 @@ from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.rows import JobRow
+from domain.job.states import FINAL
 from domain.money.amounts import ZERO, Millicredits
 from domain.money.prices import Prices
 from domain.money.pricing import Terms, pricing_terms
@@ -137,12 +139,31 @@ def replan_pages(
     return plan_pages(PageCount(**page_count), terms)
 
 
-def plan_missing_pages(job: JobRow, prices: Prices) -> PagePlan:
-    """A counted job's plan, whose `estimate` is for all the pages that it still lacks. Raises as `replan_pages`."""
+def price_missing_pages(job: JobRow, prices: Prices) -> Millicredits | None:
+    """The expected cost of all the pages that a counted job still lacks. Raises as `replan_pages`.
+
+    Returns:
+        None if the document is longer than estimated, because nothing then says how long it is.
+    """
     whole = replan_pages(job.pages or 1, job.page_count, job.tier, job.options, prices)
-    missing = needed_pages(job) - (inherited_pages(job) or EMPTY)
-    expected = max(1, whole.estimated - (job.parsed_pages or 0)) if job.pages_guessed else whole.estimated
-    return replace(whole, estimated=min(len(missing), expected))
+    inherited = inherited_pages(job) or EMPTY
+    missing = needed_pages(job) - inherited
+    expected = whole.estimated
+    if job.pages_guessed and missing:
+        expected -= job.parsed_pages or len(inherited)
+        if expected <= 0:
+            return None
+    return whole.amount(min(len(missing), expected))
+
+
+def estimate_of(job: JobRow, prices: Prices) -> Millicredits | None:
+    """The price that users are shown for a job. None until it is priced, and while the price of its rest is unknown."""
+    if job.estimate is None:
+        return None
+    if (job.split or job.pages_guessed) and job.state not in FINAL:
+        with suppress(RequestRejected):  # Its tier has no price any more.
+            return price_missing_pages(job, prices)
+    return Millicredits(job.estimate)
 
 
 def replan_again(job: JobRow, pages: PageSet, prices: Prices, *, tier: str | None = None) -> PagePlan:

@@ -17,6 +17,7 @@ from domain.job.long_sheets import has_long_sheet
 from domain.job.non_documents import is_non_document
 from domain.job.states import FINAL, JobState
 from domain.job.submission import NO_USER
+from domain.money.page_limits import estimate_of
 from domain.ratelimit.policy import configured_limits
 from domain.wire.dead_letters import REFUSED_SUBMISSIONS
 from gateway.dashboard.drift_view import job_drift_views
@@ -115,6 +116,7 @@ class JobPage(Page):
         may_resubmit = may_change and is_own and last.job_id == job.job_id and job.reason not in REFUSED_SUBMISSIONS
         may_retry = may_resubmit and (state in WITHOUT_RESULT or has_gaps) and not would_fail_again(job)
         saving = saved_by_job([job], viewer.reach)[job.job_id]
+        estimate = estimate_of(job, self._settings.prices_at(formatter.now))
         return {
             "story": [
                 (
@@ -129,7 +131,7 @@ class JobPage(Page):
             "seen": JobView.from_job(job, formatter, completeness_of(source), saving),
             "has_user": job.document.user_id != NO_USER,
             "is_final": state in FINAL,
-            "estimate": None if job.estimate is None else formatter.priced_for(job).amount(job.estimate),
+            "estimate": None if estimate is None else formatter.priced_for(job).amount(estimate),
             "later_cost": None if source.job_id == job.job_id else formatter.priced_for(source).amount(source.cost),
             "routed_note": describe_routed_pages(source) if may_change else None,
             "provenance": source.provenance if shows_result(source) else None,

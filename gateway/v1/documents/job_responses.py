@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from datetime import datetime, timedelta
 from decimal import Decimal
 from typing import Self
 
 from pydantic import Field
 
-from domain.errors import RequestRejected
 from domain.job.callers import Caller
 from domain.job.coverage import remaining_pages, shows_result, sources_of
 from domain.job.encoded_text import is_encoded_text
@@ -19,10 +17,10 @@ from domain.job.fallback import is_fallback
 from domain.job.local_version import has_outdated_pages, local_version_of
 from domain.job.long_sheets import has_long_sheet
 from domain.job.non_documents import is_non_document
-from domain.job.states import FINAL, STATUS_003, JobState, Provenance
+from domain.job.states import STATUS_003, JobState, Provenance
 from domain.job.waiting import WaitCause, wait_cause_of
 from domain.money.amounts import to_credits, to_usd
-from domain.money.page_limits import plan_missing_pages
+from domain.money.page_limits import estimate_of
 from domain.money.prices import Prices
 from domain.reach import Reach
 from domain.result.completeness import Completeness
@@ -111,7 +109,8 @@ class JobResponse(ResponseModel):
     )
     estimate_credits: Number | None = Field(
         description="The quoted cost in credits, or null until the job is priced. "
-        "For an unfinished job that is split, or whose pages are estimated, the expected cost of all its missing pages."
+        "For an unfinished job that is split, or whose pages are estimated, the expected cost of its missing pages. "
+        "That is null if the document has turned out to be longer than estimated."
     )
     credits: CreditsSoFar
     usd: UsdSoFar
@@ -273,12 +272,8 @@ def _kept_until(job: Job, settings: Settings) -> datetime | None:
 
 
 def _estimate_credits(job: Job, prices: Prices) -> Decimal | None:
-    if job.estimate is None:
-        return None
-    if (job.split or job.pages_guessed) and job.state not in FINAL:
-        with suppress(RequestRejected):  # Its tier has no price any more.
-            return to_credits(plan_missing_pages(job, prices).estimate)
-    return to_credits(job.estimate)
+    estimate = estimate_of(job, prices)
+    return None if estimate is None else to_credits(estimate)
 
 
 class HistoryEntryResponse(ResponseModel):

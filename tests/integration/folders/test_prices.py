@@ -14,6 +14,7 @@ from gateway.v1.money import local_pages
 from parsegate.cli.savings import pages
 from parsegate_local.pool import ParserPool
 from tests.support.samples import local_parsing
+from tests.support.samples.encoded_text import priced_as_ordinary_text
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.samples.routed_files import paragraph, run, word_file, workbook
 
@@ -158,6 +159,20 @@ def test_a_stopped_split_job_is_priced_for_all_of_its_missing_pages(site):
     before = site.billed()
     parse(site, "--split")
     assert usd("Quote:", dry_run) == (site.billed() - before) / 3 * PAGE_USD == 18 * PAGE_USD
+
+
+def test_the_rest_of_a_file_that_is_longer_than_estimated_has_no_quote(site):
+    Path("in/a.txt").write_bytes(long_file("txt"))
+    with priced_as_ordinary_text(), site.budget(6):
+        assert "1 deferred" in site.run("parse", "in", "-o", "out").output
+    [job] = site.jobs()
+    assert (job["parsed_pages"], job["estimate_credits"]) == (2, None)
+
+    before = site.billed()
+    outcome = site.run("parse", "in", "-o", "out")
+    assert (outcome.status, "Quote:" in outcome.output) == (0, False)
+    assert "No quote for 1 document: the price is unknown" in outcome.output
+    assert site.billed() - before > 3
 
 
 def long_file(kind):

@@ -116,8 +116,8 @@ def quote_lines(
     yield from assumed_bill_lines(earlier, read_rate(sample).usd_per_credit)
     if unpriced:
         yield (
-            f"No quote for {count(unpriced, 'document')}: URLs and files whose pages could not be counted "
-            "are priced when they are submitted. The budget applies to them too."
+            f"No quote for {count(unpriced, 'document')}: the price is unknown for a URL, a file whose pages could not "
+            "be counted, and the rest of a file that is longer than estimated. The budget applies to them too."
         )
     if billable and is_free:
         yield f"Quote: {count(len(billable), 'document')}, at no cost."

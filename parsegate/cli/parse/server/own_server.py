@@ -17,7 +17,7 @@ from domain.errors import ParsegateError
 from domain.job.coverage import needed_pages
 from domain.job.states import FINAL, AttemptState, JobState, Provenance
 from domain.money.amounts import to_credits
-from domain.money.page_limits import plan_missing_pages, plan_pages
+from domain.money.page_limits import plan_pages, price_missing_pages
 from domain.money.pricing import pricing_terms
 from domain.settings import Mode, Settings
 from gateway.http.idempotency import id_for_key
@@ -131,13 +131,14 @@ class OwnServer(Host):
 
     def prices(self, billable: Sequence[records.Job], continued: Sequence[records.Job]) -> list[JobPrice | None]:
         prices = {job.job_id: job.price for job in self._with_estimates(billable)}
+        unknown = [price for price in prices.values() if price is None]
         assumable = find_assumable_bills(server_now() + SEARCH_MARGIN)
         for job in continued:
             if assumed := assumable.get(job.job_id):
                 # The pages may be priced with a file or a duplicate, but the first bill is this job's own.
                 price = prices.get(job.job_id) or JobPrice(0, is_upper_bound=True)
                 prices[job.job_id] = JobPrice(price.amount + assumed, price.is_upper_bound, assumed)
-        return list(prices.values())
+        return [*filter(None, prices.values()), *unknown]
 
     def _with_estimates(self, jobs: Sequence[records.Job]) -> list[records.Job]:
         """Count the pages that no worker has counted yet, and keep one of the jobs that need the same pages."""
@@ -166,7 +167,9 @@ class OwnServer(Host):
             row.pages = plan_pages(counted, pricing_terms(row.tier, row.options, prices)).wanted
             row.pages_guessed = counted.guessed
             row.page_count = asdict(counted) if counted.guessed else None
-            estimate = plan_missing_pages(row, prices).estimate
+            estimate = price_missing_pages(row, prices)
         except ParsegateError:
             return job  # Its URL is not fetched yet, or the job will fail with this error.
+        if estimate is None:
+            return job
         return replace(job, estimate_credits=float(to_credits(estimate)), pages_guessed=counted.guessed)

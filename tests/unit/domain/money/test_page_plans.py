@@ -6,7 +6,7 @@ import pytest
 
 from domain.job.documents import PageCount
 from domain.job.page_sets import PageSet
-from domain.money.page_limits import PagePlan, plan_pages, plan_range, without_free_pages
+from domain.money.page_limits import PagePlan, plan_pages, plan_range, price_missing_pages, without_free_pages
 from domain.money.prices import LATEST_PRICES
 from domain.money.pricing import pricing_terms
 from domain.money.upper_bounds import covers_job
@@ -91,3 +91,21 @@ def test_a_range_waits_for_no_more_pages_than_a_budget_can_cover(whole, needed, 
 )
 def test_a_price_is_called_an_upper_bound_only_if_it_is_one(columns, needed, is_upper_bound):
     assert covers_job(job_row(**columns), 10, PageSet.parse(needed)) is is_upper_bound
+
+
+@pytest.mark.parametrize(
+    ("columns", "price"),
+    [
+        ({}, 40),
+        ({"parsed_pages": 3, "done_pages": "1-3"}, 10),
+        ({"parsed_pages": 4, "done_pages": "1-4"}, None),
+        ({"parsed_pages": 9, "done_pages": "1-9"}, None),
+        ({"inherited_pages": "1-3"}, 10),
+        ({"inherited_pages": "1-9"}, None),
+        ({"inherited_pages": str(PageSet.selected_by({}))}, 0),
+    ],
+    ids=str,
+)
+def test_the_rest_of_a_document_has_a_price_only_within_its_estimate(columns, price):
+    job = job_row(pages_guessed=True, page_count={"pages": 4, "guessed": True, "kind": "text"}, **columns)
+    assert price_missing_pages(job, PRICES) == price
