@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping
+from itertools import dropwhile
 from typing import Any, Final
 
 from domain.job.states import FROM_PROVIDER
@@ -16,6 +17,9 @@ Json = dict[str, Any]
 
 PAGE_SEPARATOR: Final = "\n\n"
 _FENCE: Final = re.compile(r"(`{3,}+|~{3,}+)([^`]*)$")
+_HEADING: Final = re.compile(r"(#{1,6}) (.+)")
+_LITERAL_START: Final = re.compile(r" {0,3}(?:(?P<comment><!--)|<pre\b|(?P<fence>`{3,}+(?!.*`)|~{3,}+))")
+_FRONT_MATTER: Final = re.compile(r"---\n(?=(?:#.*\n)*[\w-]+:)(?:.+\n)+?---$", re.MULTILINE)
 _TABLE_RULE: Final = re.compile(r"\|(?: *:?-+:? *\|)+ *")
 _END_OF_LIST: Final = "<!-- -->"
 """Separates two lists, and is no content."""
@@ -97,6 +101,52 @@ def _unescape(markdown: str) -> str:
 
 
 def _blocks(markdown: str) -> Iterator[str]:
+    """Split Markdown into blocks. A heading is one of its own, also without blank lines around it."""
+    if front_matter := _FRONT_MATTER.match(markdown):  # A line with "#" is a comment there.
+        yield front_matter[0]
+        markdown = markdown[front_matter.end() :]
+    for paragraph in _paragraphs(markdown):
+        if "# " in paragraph:
+            yield from _split_at_headings(paragraph)
+        else:
+            yield paragraph
+
+
+def _split_at_headings(paragraph: str) -> Iterator[str]:
+    block: list[str] = []
+    end = ""
+    for line in paragraph.split("\n"):
+        if end:
+            end = "" if end in line else end
+        elif _HEADING.fullmatch(line):
+            yield from _joined(block)
+            yield line
+            block = []
+            continue
+        else:
+            end = _literal_end(line)
+        block.append(line)
+    yield from _joined(block)
+
+
+def _joined(lines: list[str]) -> Iterator[str]:
+    """Yield the lines beside a heading as a block, if they have any content."""
+    if block := "\n".join(dropwhile(str.isspace, lines)):
+        yield block
+
+
+def _literal_end(line: str) -> str:
+    """Return what ends the code, comment, table or formula that a line starts, in which "#" makes no heading."""
+    start = _LITERAL_START.match(line)
+    if start is None:
+        return _awaited_end(line)
+    if start["fence"]:
+        return start["fence"]
+    end = "-->" if start["comment"] else "</pre>"
+    return "" if end in line else end
+
+
+def _paragraphs(markdown: str) -> Iterator[str]:
     """Split at blank lines, except inside code, an HTML table or a formula that ends on this page."""
     lines = markdown.split("\n")
     last_ends: dict[str, int] = {}
@@ -129,7 +179,7 @@ def _awaited_end(line: str) -> str:
 
 
 def _item(block: str, unescape: Callable[[str], str]) -> Json:
-    heading = re.fullmatch(r"(#{1,6}) (.+)", block)
+    heading = _HEADING.fullmatch(block)
     if heading is not None:
         return {"type": "heading", "level": len(heading[1]), "md": block, "value": unescape(heading[2])}
     first, *rest = block.split("\n")

@@ -1,5 +1,7 @@
 """Items that are rebuilt from Markdown keep code, tables and formulas whole."""
 
+import pytest
+
 from domain.result.rebuilt_parts import PART_BUILDERS
 from parsegate_local.writing.plain_text import text_page
 from tests.support.samples.provider_markdown import CODE, TABLE
@@ -18,6 +20,50 @@ def test_blank_lines_inside_a_block_do_not_split_it():
 def test_a_padded_table_keeps_a_row_of_dashes():
     (table,) = items("| a   | b |\n| :-- | - |\n| --- | 2 |")
     assert table["rows"] == [["a", "b"], ["---", "2"]]
+
+
+def test_a_heading_needs_no_blank_line_around_it():
+    found = items("# Leave\nStaff get 25 days.\n## Sick days\nCall.\n\n## Pay\n| Grade | Rate |\n|---|---|\n| A | 20 |")
+    assert [(item["type"], item.get("level"), item.get("value") or item["rows"]) for item in found] == [
+        ("heading", 1, "Leave"),
+        ("text", None, "Staff get 25 days."),
+        ("heading", 2, "Sick days"),
+        ("text", None, "Call."),
+        ("heading", 2, "Pay"),
+        ("table", None, [["Grade", "Rate"], ["A", "20"]]),
+    ]
+
+
+@pytest.mark.parametrize(
+    "block",
+    [
+        "```sh\n# comment\n\n# comment\n```",
+        " ~~~\n# comment\n ~~~",
+        "    # comment\n    ls",
+        "<pre>\n# comment\n</pre>",
+        "<!--\n# Draft\n-->",
+        "<!-- a note -->",
+        "$$\n# x\n$$",
+        "#hashtag\n####### Seven\n\\# escaped",
+        "[manual]: https://example.org",
+    ],
+)
+def test_only_a_heading_line_outside_code_is_a_heading(block):
+    assert [item["md"] for item in items(f"# Before\n{block}\n# After")] == ["# Before", block, "# After"]
+
+
+def test_front_matter_has_no_headings():
+    front_matter = "---\ntitle: Demo\n# draft: true\n---"
+    found = items(f"{front_matter}\n# Heading\n \nText.")
+    assert [(item["type"], item["md"]) for item in found] == [
+        ("text", front_matter),
+        ("heading", "# Heading"),
+        ("text", "Text."),
+    ]
+
+
+def test_a_heading_between_two_rules_is_no_front_matter():
+    assert [item["type"] for item in items("---\n# Heading\nText.\n---")] == ["text", "heading", "text"]
 
 
 def values(provenance, markdown, text):
