@@ -10,6 +10,7 @@ from itertools import pairwise
 from typing import Final
 
 from parsegate_local.office.binary.formats import xls_records, xlsb_records
+from parsegate_local.office.graphics.warnings import note_graphic_on_sheet
 from parsegate_local.office.package import Package
 from parsegate_local.office.sheets.text_boxes import text_boxes
 from parsegate_local.office.unread import note_filtered_rows, note_text_box
@@ -30,6 +31,9 @@ _SHAPES: Final = frozenset({2, 3, 6, 9, 30})
 _FILTER_HEADERS: Final = (b"\x9b\0\0\0", b"\x9d\0\x02\0")
 _OBJECT_HEADER: Final = re.compile(rb"\x5d\0..\x15\0\x12\0[\x02\x03\x06\x09\x1e]", re.S)
 """Most sheets have none of these headers, and need not be walked through."""
+_SHEETS_AND_CHARTS: Final = frozenset({0, 2})
+_CHART_HEADER: Final = re.compile(rb"\x09\x08[\x08\x10]\0\0[\x05\x06]\x20\0")
+"""Begins the records of a chart, on a worksheet or as a sheet of its own."""
 _ANCHOR: Final = re.compile(rb"\x10\xf0\x12\0\0\0..(.{4})(.{4})(.{4})(.{4})", re.S)
 """The four edges of a drawing. Two are the same once its rows or columns are deleted."""
 
@@ -42,12 +46,12 @@ _XLSB_HIDDEN_ROW: Final = 0x10
 
 
 def check_xls(stream: bytes) -> None:
-    """Note a caveat for the filtered rows and text boxes of the visible sheets."""
+    """Note a caveat for the filtered rows, text boxes and charts of the visible sheets."""
     is_shown: dict[int, bool] = {}
     for kind, start, _ in xls_records(stream):
         if kind == _SHEET:
             position, visibility, sheet_type = struct.unpack_from("<IBB", stream, start)
-            is_shown[position] = visibility == sheet_type == 0
+            is_shown[position] = visibility == 0 and sheet_type in _SHEETS_AND_CHARTS
         elif kind == _END:
             break
     for start, end in pairwise([*sorted(is_shown), len(stream)]):
@@ -60,6 +64,8 @@ def _check_sheet(sheet: bytes) -> None:
         _check_filter(sheet)
     if _OBJECT_HEADER.search(sheet):
         _check_text_boxes(sheet)
+    if _CHART_HEADER.search(sheet):
+        note_graphic_on_sheet()
 
 
 def _check_filter(sheet: bytes) -> None:
@@ -108,7 +114,7 @@ def _own_records(sheet: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 def check_xlsb(package: Package, main: str) -> None:
-    """Note a caveat for the filtered rows and text boxes of the visible sheets."""
+    """Note a caveat for the filtered rows, text boxes and charts of the visible sheets."""
     with suppress(Exception):  # anydoc reports or tolerates the damage
         for sheet in set(_visible_xlsb_sheets(package, main)):
             has_filter = any(_has_filter(package.parts[name]) for name in (sheet, *package.related(sheet, "table")))

@@ -14,6 +14,11 @@ def note_unread_graphic(reason: str) -> None:
     note_caveat(Caveat.UNREAD_GRAPHIC, f"A chart or SmartArt diagram was left out, because {reason}. {_ADVICE}")
 
 
+def note_graphic_on_sheet() -> None:
+    """Note that a workbook has a chart or diagram. None of those is read."""
+    note_unread_graphic("it is on a sheet")
+
+
 def note_unread_series(max_dots: int) -> None:
     """Note that a series of a scatter or bubble chart is missing from the result."""
     note_caveat(

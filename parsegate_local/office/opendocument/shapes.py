@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import Final
 from xml.etree.ElementTree import Element
 
+from parsegate_local.office.graphics.warnings import note_graphic_on_sheet
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name, sibling
 from parsegate_local.office.unread import note_binary_object, note_embedded_document, note_equation, note_text_box
 
@@ -45,12 +46,14 @@ def expose_slide_shapes(slide: Element) -> None:
 
 
 def note_sheet_shapes(package: Package, root: Element) -> None:
-    """Note the text boxes and equations of a spreadsheet, of which anydoc reads only the cells."""
+    """Note the text boxes, equations and charts of a spreadsheet, of which anydoc reads only the cells."""
     for shape in descendants(root, "text-box", "object", *_SHAPES):
         if _has_text(shape):
             note_text_box("XLSX")
         elif local_name(shape) == "object" and b"math>" in _object_content(package, shape):
             note_equation()
+        elif local_name(shape) == "object" and b":chart>" in _object_content(package, shape):
+            note_graphic_on_sheet()
 
 
 def note_objects(package: Package, root: Element) -> None:

@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
+from typing import Final
 from xml.etree.ElementTree import Element
 
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.drawing_text import is_hidden, paragraph_text
-from parsegate_local.office.graphics.warnings import note_unread_graphic
+from parsegate_local.office.graphics.warnings import note_graphic_on_sheet
 from parsegate_local.office.package import Package, child, local_name, relationships_part
+
+_GRAPHIC_LINK: Final = re.compile(rb"""/relationships/(?:chart|chartEx|diagramData)["']""")
 
 
 def text_boxes(package: Package, sheet: str) -> list[str]:
     """Return each paragraph with its inline marks, in the order in which the shapes are drawn."""
     texts = []
     for name in package.related(sheet, "drawing"):
-        if b"/diagramData" in package.parts.get(relationships_part(name), b""):
-            note_unread_graphic("it is on a sheet")
+        if _GRAPHIC_LINK.search(package.parts.get(relationships_part(name), b"")):
+            note_graphic_on_sheet()
         if b"txBody" not in package.parts[name]:
             continue
         if (drawing := package.read_optional(name)) is not None:

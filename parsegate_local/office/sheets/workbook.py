@@ -18,6 +18,7 @@ from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
 from parsegate_local.file_types.archives import xml_parser
 from parsegate_local.office.escapes import unescape
+from parsegate_local.office.graphics.warnings import note_graphic_on_sheet
 from parsegate_local.office.markdown import plain_text, table_rows
 from parsegate_local.office.number_formats import NumberFormats
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
@@ -66,15 +67,17 @@ _Runs = list[tuple[_Font | None, str]]
 """Rich text. A run without a font of its own has that of its cell."""
 
 
-def visible_sheets(package: Package, main: str, *, include_hidden: bool = False) -> list[tuple[str, str]]:
-    """Return the name and part of each worksheet that is shown."""
+def visible_sheets(
+    package: Package, main: str, *, include_hidden: bool = False, kind: str = "worksheet"
+) -> list[tuple[str, str]]:
+    """Return the name and part of each sheet of a kind that is shown."""
     links = {link.id: link for link in package.relationships(main)}
     sheets = descendants(package.read(main), "sheet")
     if not include_hidden:
         sheets = [sheet for sheet in sheets if sheet.get("state", "visible") == "visible"]
     named = [(sheet.get("name", ""), links[attribute(sheet, "id")]) for sheet in sheets]
     package.check_repeats([link.part for _, link in named])
-    return [(name, link.part) for name, link in named if link.kind == "worksheet"]
+    return [(name, link.part) for name, link in named if link.kind == kind]
 
 
 def read_sheets(package: Package, main: str, sheets: dict[int, tuple[str, str]]) -> list[ParsedPage]:
@@ -90,6 +93,8 @@ def read_sheets(package: Package, main: str, sheets: dict[int, tuple[str, str]])
         links.add_sheet(package, part)
         pages.append(sheet_page(number, name, rows, text_boxes(package, part)))
     links.note_missing(pages)
+    if visible_sheets(package, main, kind="chartsheet"):
+        note_graphic_on_sheet()
     return pages
 
 
