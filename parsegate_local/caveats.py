@@ -16,6 +16,7 @@ class Caveat(Enum):
     """A reason why a result may be wrong."""
 
     GUESSED_ENCODING = auto()
+    LIKELY_ENCODING = auto()
     UNKNOWN_NUMBER_FORMAT = auto()
     UNSIGNED_NUMBER = auto()
     UNAPPLIED_FORMAT = auto()

@@ -8,6 +8,7 @@ from typing import BinaryIO
 
 from domain.job.documents import PageCount
 from domain.job.long_sheets import has_sheets
+from parsegate_local.file_types.file_kind import HEAD_BYTES, may_be_text
 from parsegate_local.file_types.non_documents import detect_non_document, detect_unknown_type
 from parsegate_local.pool import ParserPool
 
@@ -35,3 +36,9 @@ class ExaminedFile:
     @property
     def has_long_sheet(self) -> bool:
         return has_sheets(self.pages) and self.parsers.has_long_sheet(self.content, self.filename)
+
+    @property
+    def has_unstated_encoding(self) -> bool:
+        self.content.seek(0)
+        is_text = may_be_text(self.content.read(HEAD_BYTES))
+        return is_text and self.parsers.has_unstated_encoding(self.content, self.filename)

@@ -7,6 +7,7 @@ from typing import BinaryIO
 from domain.errors import DocumentRefused
 from domain.job.document_extensions import has_office_extension
 from domain.job.documents import ParsedDocument, ParsedPage
+from domain.result.page_warnings import summarize
 from parsegate_local.caveats import Caveat, collect_caveats, note_caveat
 from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import FileKind
@@ -29,7 +30,7 @@ def read_other_format(
     """Read the selected pages. Raises the same errors as `parse_locally`."""
     with collect_caveats() as caveats, assume_encoding(encoding):
         pages = tuple(_read(content, filename, kind, select_pages, charset))
-    return ParsedDocument(pages, warnings=tuple(caveats.values()))
+    return ParsedDocument(pages, warnings=tuple(dict.fromkeys([*caveats.values(), *summarize(pages)])))
 
 
 def _read(

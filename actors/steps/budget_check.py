@@ -19,6 +19,7 @@ from domain.job.coverage import awaits_first_pages
 from domain.job.documents import PageCount
 from domain.job.duplicates import WorkKeys
 from domain.job.local_kinds import LOCAL_KINDS
+from domain.job.local_only import own_mode
 from domain.job.options import check_options
 from domain.job.states import WAITING, JobState
 from domain.money.amounts import Millicredits
@@ -144,6 +145,8 @@ def _count_pages(context: Context, job: Job) -> PageCount:
             file = ExaminedFile(context.parsers, content, document.filename)
             counted = file.pages
             count = count_for_job(job, file)
+            if count.kind not in LOCAL_KINDS and own_mode(job) is not Mode.LOCAL:
+                count = replace(count, has_unstated_encoding=file.has_unstated_encoding)
     except FileArchived:
         raise
     except NotFound as error:

@@ -134,6 +134,8 @@ class PageCount:
         kind: "pdf", "image", "html", "csv", "text", "office", "unknown", or one of `LOCAL_KINDS`.
         headroom: pages to reserve on top of an estimate, if the budget allows.
         sheets: the number of sheets of a spreadsheet; 0 for any other document.
+        has_unstated_encoding: it is text that is not Unicode, and declares no charset that fits it. This is found out
+            only for a job that may go to the provider.
     """
 
     pages: int
@@ -141,6 +143,7 @@ class PageCount:
     kind: str
     headroom: int = 0
     sheets: int = 0
+    has_unstated_encoding: bool = False
 
 
 def _separated(parts: Iterable[str]) -> Iterator[str]:

@@ -13,7 +13,7 @@ from domain.job.submission import extension
 
 FIRST_LOCAL_VERSION: Final = 1
 """That of the results which were stored before versions were."""
-LOCAL_VERSION: Final = 15
+LOCAL_VERSION: Final = 16
 """Raise it in every release that corrects the local parser or the page classifier, so that a retry can renew a result.
 
 Enter it in `LAST_CHANGED`, and in ``docs/upgrade.md``, only for the kinds of file in which the fault was common.

@@ -24,6 +24,7 @@ from domain.result.completeness import Completeness
 from domain.result.image_pages import linking_pages, possible_pages
 from domain.result.lasting_warnings import lasting
 from domain.result.margins import margin_text, with_margins
+from domain.result.provider_encoding import PROVIDER_ENCODING_WARNING, has_encoding_of_provider
 from domain.result.stored import pages_of
 from gateway.http.literal_pages import is_literal_page
 from gateway.http.problems import Problem
@@ -166,6 +167,8 @@ class OcrResult:
         if has_mock_pages(self.job):
             kind = local_kind_of(self.job)
             return [warning for warning in warnings if kind is None or warning != kind.warning]
+        if has_encoding_of_provider(self.job):
+            return [*lasting(warnings), PROVIDER_ENCODING_WARNING]
         return lasting(warnings)
 
     def _encoded_pages(self, name: str) -> Mapping[int, msgspec.Raw]:

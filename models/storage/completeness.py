@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from uuid import UUID
 
-from domain.job.coverage import has_readable_result, remaining_pages
+from domain.job.coverage import has_readable_result, is_word_or_slides, remaining_pages
 from domain.job.page_sets import PageSet
 from domain.job.states import JobState, Provenance
 from domain.result.completeness import Completeness, completeness
+from domain.result.page_warnings import picture_slides_warning
+from domain.result.provider_encoding import PROVIDER_ENCODING_WARNING, has_encoding_of_provider
 from models.db.database import reading
 from models.tables import Job, Result
 
@@ -27,19 +29,28 @@ def completeness_by_job(jobs: Sequence[Job]) -> Mapping[UUID, Completeness]:
         rows = Result.select(Result.job, Result.failed_pages).where(Result.job.in_(older), Result.failed_pages > 0)
         with reading():
             counts = {row.job_id: row.failed_pages for row in rows}
-    return {
-        job.job_id: completeness(
-            truncated=job.truncated,
-            parsed_pages=job.parsed_pages,
-            failed_pages=job.failed_pages or counts.get(job.job_id, 0),
-            stored_warnings=job.warnings or (),
-            remaining=remaining_pages(job),
-            failed_locally=_failed_locally(job),
-        )
-        if has_readable_result(job)
-        else completeness(truncated=False, parsed_pages=None, failed_pages=0)
-        for job in jobs
-    }
+    return {job.job_id: _completeness(job, counts.get(job.job_id, 0)) for job in jobs}
+
+
+def _completeness(job: Job, failed_count: int) -> Completeness:
+    if not has_readable_result(job):
+        return completeness(truncated=False, parsed_pages=None, failed_pages=0)
+    failed_pages = job.failed_pages or failed_count
+    warnings = list(job.warnings or ())
+    if job.failed_pages and _failed_locally(job) and is_word_or_slides(job):
+        # Releases up to 0.15 stored a slide with only pictures as failed. No other page of such a file can fail.
+        warnings.append(picture_slides_warning(job.failed_pages))
+        failed_pages = 0
+    if has_encoding_of_provider(job):
+        warnings.append(PROVIDER_ENCODING_WARNING)
+    return completeness(
+        truncated=job.truncated,
+        parsed_pages=job.parsed_pages,
+        failed_pages=failed_pages,
+        stored_warnings=warnings,
+        remaining=remaining_pages(job),
+        failed_locally=_failed_locally(job),
+    )
 
 
 def _failed_locally(job: Job) -> bool:

@@ -36,8 +36,10 @@ def is_large_on_slide(areas: Iterable[float], slide_area: float) -> bool:
 
 
 def with_picture_warning(page: ParsedPage, *, has_large_picture: bool) -> ParsedPage:
-    """Return a page with the warning, if it applies. A failed page has its error instead."""
-    return replace(page, warnings=(PICTURE_WARNING,)) if has_large_picture and page.success else page
+    """Return a page with the warning, if it applies. A page with only pictures has its own error or warning."""
+    if not has_large_picture or not page.success or page.warnings:
+        return page
+    return replace(page, warnings=(PICTURE_WARNING,))
 
 
 def area_of_lengths(width: str, height: str) -> float:

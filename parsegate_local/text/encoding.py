@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -26,9 +26,7 @@ MAX_DAMAGE_IN_UTF8: Final = 0.25
 MAX_DAMAGE_IN_LEGACY: Final = 0.02
 """The same share for any other stated charset. A wrong one accepts most bytes too."""
 MIN_CONFIDENCE: Final = 0.42
-"""Among 3,000 tables and texts, no wrong guess had more than 0.41, apart from those that `_is_sure` describes."""
-SCORED_BYTES: Final = 16 * 1024
-"""chardet's confidence is usually that of so many bytes at the start of a file."""
+"""Routing keeps a file whose guess has this confidence. Few wrong guesses reach it."""
 
 _CANDIDATES: Final = (
     *("cp1250", "cp1251", "cp1252", "cp1253", "cp1254", "cp1255", "cp1256", "cp1257", "cp1258", "cp874"),
@@ -39,17 +37,19 @@ _CANDIDATES: Final = (
 With the Western code page of DOS, it misreads four times as many files in Windows-1252. ISO-8859-2 would take short
 tables from Windows-1250.
 """
-_LOOKALIKES: Final = ("cp850", "cp852", "mac_roman", "iso8859_2", "iso8859_15", "iso8859_16")
-"""Never the guess, but a reason for doubt: their texts have so few other bytes that chardet is sure of a candidate."""
 _CONTROLS: Final = bytes([*range(0x09), *range(0x0E, 0x20)])
 """chardet takes a file for binary if it has a few of these, as a log with colours or padding does."""
-_NOT_SHARED: Final = re.compile(r"[^\x00-\x7f‘’“”–—…•\xa0]")
-"""Any character but ASCII and the punctuation for which the Windows code pages of all alphabets have the same bytes."""
 _DECLARATION_BYTES: Final = 16 * 1024
 _CODING_COMMENT: Final = re.compile(rb"(?:.*\n)?[ \t]*(?:#|//|/\*|--|;|%).*?\b(?:file|en)?coding[:=][ \t]*([-\w.]+)")
 """As in the first two lines of Python and Ruby files, and for Emacs and Vim."""
 _WIDE: Final = ("utf-16", "utf-32")
 _NON_ASCII_CHARACTER: Final = re.compile(r"[^\x00-\x7f]")
+_WEB_LABELS: Final = {"cp932": "shift_jis", "cp949": "euc-kr", "gb18030": "gbk", "mac-roman": "macintosh"}
+"""The names that users give, for the codecs whose own names do not lead to them."""
+_GUESS_ADVICE: Final = (
+    "If letters or signs are wrong, save the file as UTF-8, or state its encoding with --encoding or under Encoding in "
+    "the dashboard's Upload. The table under Encodings in docs/reference/file-types.md says which to choose."
+)
 
 
 @dataclass
@@ -75,7 +75,7 @@ def assume_encoding(encoding: str | None) -> Iterator[Assumption]:
 
 
 def decode_text(raw: bytes, *stated: str | None) -> str:
-    """Decode text. If the encoding is uncertain, or some bytes do not fit it, note `Caveat.GUESSED_ENCODING`.
+    """Decode text. If the encoding is guessed, or some bytes do not fit it, note a caveat.
 
     Args:
         stated: the charsets that are stated for the text. The first that fits the bytes wins.
@@ -84,11 +84,12 @@ def decode_text(raw: bytes, *stated: str | None) -> str:
         DocumentRefused: the content is not text.
     """
     text = decode_without_guess(raw, *stated)
+    given = None
     if text is None and (assumption := _assumption.get()):
         assumption.is_needed = True
-        if assumption.encoding:
-            text = decode_without_guess(raw, assumption.encoding)
-    return _decode_by_guess(raw) if text is None else text
+        if given := assumption.encoding:
+            text = decode_without_guess(raw, given)
+    return _decode_by_guess(raw, [*stated, given]) if text is None else text
 
 
 def decode_without_guess(raw: bytes, *stated: str | None) -> str | None:
@@ -178,44 +179,28 @@ def _count_non_ascii(text: str) -> int:
     return len(text) - len(text.encode("ascii", errors="ignore"))
 
 
-def _decode_by_guess(raw: bytes) -> str:
+def _decode_by_guess(raw: bytes, stated: Sequence[str | None]) -> str:
+    """Decode text by chardet's guess, and say so. `stated` are the charsets that did not fit."""
     if not has_few_controls(raw):
         raise _not_text_error()
     printable = raw.translate(None, _CONTROLS)
-    guess = _detect(printable, _CANDIDATES)
+    guess = chardet.detect(printable, max_bytes=len(printable), include_encodings=_CANDIDATES, compat_names=False)
     encoding = codec_name(guess["encoding"])
     if encoding is None:
         raise _not_text_error()
+    caveat = Caveat.LIKELY_ENCODING if guess["confidence"] >= MIN_CONFIDENCE else Caveat.GUESSED_ENCODING
+    note_caveat(caveat, _describe_guess(encoding, stated))
     text = raw.decode(encoding, errors="replace")
-    if not _is_sure(guess, printable, printable.decode(encoding, errors="replace")):
-        note_caveat(
-            Caveat.GUESSED_ENCODING,
-            f"The text's encoding is uncertain, and was assumed to be {_display_name(encoding)}. "
-            "If letters or signs are wrong, state the encoding, as in --encoding windows-1252 or under Encoding in "
-            "the dashboard's Upload, or save the file as UTF-8.",
-        )
     if "\ufffd" in text:
         _note_damage(encoding)
     return text
 
 
-def _is_sure(guess: chardet.DetectionDict, raw: bytes, text: str) -> bool:
-    """Whether a guess needs no warning.
-
-    ASCII reads the same in every candidate. So a confidence that comes from English, or from a long start without
-    accents, says nothing about a foreign name further on. Nor is it sure if one of `_LOOKALIKES` reads better.
-    """
-    if guess["confidence"] < MIN_CONFIDENCE:
-        return False
-    rests_on_ascii = guess["language"] == "en" or raw[:SCORED_BYTES].isascii()
-    if rests_on_ascii and _NOT_SHARED.search(text):
-        return False
-    rival = codec_name(_detect(raw, _CANDIDATES + _LOOKALIKES)["encoding"])
-    return rival is not None and raw.decode(rival, errors="replace") == text
-
-
-def _detect(raw: bytes, candidates: tuple[str, ...]) -> chardet.DetectionDict:
-    return chardet.detect(raw, max_bytes=len(raw), include_encodings=candidates, compat_names=False)
+def _describe_guess(encoding: str, stated: Sequence[str | None]) -> str:
+    sentences = [f"The text's encoding is uncertain, and was assumed to be {_display_name(encoding)}."]
+    for unfitting in dict.fromkeys(filter(None, map(codec_name, stated))):
+        sentences.append(f"The stated encoding, {_display_name(unfitting)}, does not fit the text, and was not used.")
+    return " ".join([*sentences, _GUESS_ADVICE])
 
 
 def _try_decode(raw: bytes, encoding: str) -> str | None:
@@ -234,7 +219,7 @@ def _note_damage(encoding: str) -> None:
 
 def _display_name(encoding: str) -> str:
     """Return the name that editors show, such as "windows-1251 (cp1251)"."""
-    web = webencodings.lookup(encoding)
+    web = webencodings.lookup(_WEB_LABELS.get(encoding, encoding))
     if web is not None and web.name != encoding:
         return f"{web.name} ({encoding})"
     return encoding.replace("_", "-")

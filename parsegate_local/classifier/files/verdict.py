@@ -8,6 +8,7 @@ from typing import BinaryIO, Final
 from domain.job.document_extensions import has_document_extension
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
+from domain.result.page_warnings import PICTURE_SLIDE_WARNING
 from parsegate_local.caveats import Caveat, collect_caveats
 from parsegate_local.classifier.files.checks import NeedsProvider, check_package_links
 from parsegate_local.classifier.files.slides import read_checked_slides
@@ -76,17 +77,25 @@ def classify_file(
             pages = _read_checked(content, filename, kind, charset)
     except NeedsProvider as finding:
         return ClassifiedPages(file_reason=finding.reason)
+    warnings = []
+    if Caveat.LIKELY_ENCODING in caveats:  # The provider would have to guess too.
+        warnings.append(caveats.pop(Caveat.LIKELY_ENCODING))
     if caveats:
         return ClassifiedPages(file_reason=_CAVEAT_REASONS.get(next(iter(caveats)), PageReason.UNKNOWN_CONTENT))
     if any(_UNDECODED.search(page.text) for page in pages):
         return ClassifiedPages(file_reason=PageReason.GARBLED)
-    if not all(page.success for page in pages) or not any(page.text.strip() for page in pages):
+    if any(map(_is_unread, pages)) or not any(page.text.strip() for page in pages):
         return ClassifiedPages(file_reason=PageReason.UNREADABLE)
     classes = tuple(
         PageClass(page.page_number, PageReason.PLAIN_TEXT if page.text.strip() else PageReason.BLANK) for page in pages
     )
-    warnings = (NO_BREAKS_WARNING,) if kind == "docx" and _lacks_breaks(content, filename, pages) else ()
-    return ClassifiedPages(classes, tuple(pages) if with_text else (), PageReason.PLAIN_TEXT, warnings)
+    if kind == "docx" and _lacks_breaks(content, filename, pages):
+        warnings.append(NO_BREAKS_WARNING)
+    return ClassifiedPages(classes, tuple(pages) if with_text else (), PageReason.PLAIN_TEXT, tuple(warnings))
+
+
+def _is_unread(page: ParsedPage) -> bool:
+    return not page.success or PICTURE_SLIDE_WARNING in (page.warnings or ())
 
 
 def _lacks_breaks(content: BinaryIO, filename: str, pages: list[ParsedPage]) -> bool:

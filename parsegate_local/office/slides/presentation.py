@@ -13,6 +13,7 @@ from xml.parsers.expat import ExpatError
 from anydoc import Block, Document, to_document
 
 from domain.job.documents import ParsedPage
+from domain.result.page_warnings import PICTURE_SLIDE_WARNING
 from parsegate_local.office.drawing import theme_colours
 from parsegate_local.office.drawing_text import is_hidden, mark_scripts
 from parsegate_local.office.graphics.on_slides import rewrite_slide_graphics
@@ -162,5 +163,7 @@ def slide_pages(document: Document, numbers: list[int]) -> list[ParsedPage]:
     notes = document.notes
     for number, blocks in zip(numbers, split_slides(document), strict=True):
         title = next((block for block in blocks if block.kind == "heading"), None)
-        pages.append(render_page(number, [block for block in blocks if block is not title], notes, title=title))
+        page = render_page(number, [block for block in blocks if block is not title], notes, title=title)
+        # A slide with only pictures is no failure, because no retry would read it.
+        pages.append(page if page.success else ParsedPage(number, warnings=(PICTURE_SLIDE_WARNING,)))
     return pages

@@ -9,6 +9,7 @@ from threading import Thread
 
 import pytest
 
+from domain.result.provider_encoding import PROVIDER_ENCODING_WARNING
 from domain.settings import Routing
 from models.tables import Job
 from tests.integration.folders.history import start_spending
@@ -211,3 +212,35 @@ def test_a_run_says_that_a_paid_result_ignores_it_and_its_advice_is_free(site):
 
 def test_a_routed_run_does_not_say_that_it_was_ignored(site):
     assert "does not apply" not in site.run("parse", "in", "-o", "out", *DOS, *ROUTED).output
+
+
+def warnings_by_file(site, *flags, folder="out"):
+    outcome = site.run("parse", "in", "-o", folder, "--json", *flags)
+    assert outcome.status == 0, outcome.output
+    return {Path(line["source"]).name: line["warnings"] for line in outcome.lines if line["warnings"]}
+
+
+def test_a_paid_or_reused_result_warns_that_the_provider_chose_the_encoding(site):
+    expected = {"dos.csv": [PROVIDER_ENCODING_WARNING]}
+    assert warnings_by_file(site) == expected
+    before, text = site.billed(), result()
+
+    for flags in ((), DOS, ("--retry-failed",)):
+        assert warnings_by_file(site, *flags) == expected
+    Path("in/dos.csv").rename("in/copy.csv")
+    assert warnings_by_file(site, *DOS, "--tag", "other", folder="new") == {"copy.csv": [PROVIDER_ENCODING_WARNING]}
+    assert "cached" in [job["provenance"] for job in site.jobs() if job["filename"] == "copy.csv"]
+    assert (site.billed(), result()) == (before, text)
+
+
+def test_routing_keeps_a_confident_guess_with_its_warning(site):
+    Path("in/dos.csv").unlink()
+    Path("in/letter.pdf").unlink()
+    text = "Мы получили ваше письмо и ответим на него в течение недели. Пожалуйста, проверьте адрес доставки."
+    Path("in/letter.txt").write_bytes(text.encode("cp1251"))
+    before = site.billed()
+    for _ in ("new", "unchanged"):
+        [(name, [warning])] = warnings_by_file(site, *ROUTED).items()
+        assert (name, "windows-1251" in warning) == ("letter.txt", True)
+    assert warnings_by_file(site, *ROUTED, "--encoding", "windows-1251") == {}
+    assert (result("letter.md").strip(), site.billed()) == (text, before)

@@ -1,8 +1,11 @@
 """Text in legacy encodings is read correctly, or the result says which encoding was assumed."""
 
+from io import BytesIO
+
 import pytest
 
 from parsegate_local.caveats import Caveat, collect_caveats
+from parsegate_local.classifier.files.verdict import classify_file
 from parsegate_local.text.encoding import decode_text
 from tests.support.samples.local_parsing import parse
 
@@ -51,10 +54,38 @@ def test_short_file_is_read_correctly(text, encoding):
 
 @pytest.mark.parametrize(
     ("text", "encoding"),
-    [(RUSSIAN_PROSE, "cp1251"), (JAPANESE_PROSE, "cp932"), ("Größe", "utf-8")],
+    [
+        (RUSSIAN_PROSE, "cp1251"),
+        (JAPANESE_PROSE, "cp932"),
+        (f"{MINUTES * 3}It’s due on Friday – he said “yes”…", "cp1252"),
+        (f"{MINUTES * 5}Ask Peña about it.", "cp1252"),
+    ],
+    ids=["Russian", "Japanese", "curly quotes", "one name"],
 )
-def test_evident_encoding_gets_no_warning(text, encoding):
-    assert parse(text.encode(encoding)).warnings == ()
+def test_a_confident_guess_gets_the_warning_and_routing_keeps_it(text, encoding):
+    parsed = parse(text.encode(encoding))
+    [warning] = parsed.warnings
+    assert (parsed.text, encoding in warning) == (text, True)
+    routed = classify_file(BytesIO(text.encode(encoding)), "a.txt")
+    assert (routed.pages, routed.warnings) == (parsed.pages, parsed.warnings)
+
+
+def test_routing_pays_for_a_confident_guess_that_has_invalid_bytes():
+    content = f"{MINUTES * 3}It’s due.".encode("cp1252")
+    assert not classify_file(BytesIO(content.replace(b"\x92", b"\x92\x81\x98")), "a.txt").pages
+
+
+def test_the_warning_suggests_no_other_encoding():
+    [warning] = parse(RUSSIAN.encode("cp1251")).warnings
+    assert ("windows-1251" in warning, "1252" in warning, "file-types.md" in warning) == (True, False, True)
+
+
+@pytest.mark.parametrize("label", ["utf-8", "shift_jis"])
+@pytest.mark.parametrize("stated_as", ["encoding", "charset"])
+def test_a_stated_encoding_that_does_not_fit_is_named(stated_as, label):
+    parsed = parse(RUSSIAN_PROSE.encode("cp1251"), **{stated_as: label})
+    [warning] = parsed.warnings
+    assert (parsed.text, label in warning, "windows-1251" in warning) == (RUSSIAN_PROSE, True, True)
 
 
 @pytest.mark.parametrize(("text", "encoding"), HARD_FILES)
@@ -101,12 +132,6 @@ def test_letters_far_into_a_file_decide_its_encoding(line):
 def test_a_late_first_accent_is_never_misread_without_a_warning(start, size, name, encoding):
     parsed = parse(f"{start * (size // len(start))}{name}".encode(encoding))
     assert parsed.text.endswith(name) or parsed.warnings
-
-
-def test_english_with_curly_quotes_is_right_without_a_warning():
-    text = f"{MINUTES * 3}It’s due on Friday – he said “yes”…"
-    parsed = parse(text.encode("cp1252"))
-    assert (parsed.text, parsed.warnings) == (text, ())
 
 
 def test_a_log_with_colours_is_still_text():
@@ -224,7 +249,6 @@ SPANISH = (
     ids=["DOS", "Latin-2", "Latin-9"],
 )
 def test_a_code_page_that_differs_from_that_of_windows_in_few_letters_is_not_misread_silently(text, windows, other):
-    parsed = parse(text.encode(other))
-    assert parsed.text == text or parsed.warnings
-    parsed = parse(text.encode(windows))
-    assert (parsed.text, parsed.warnings) == (text, ())
+    assert parse(text.encode(other)).warnings
+    assert parse(text.encode(windows)).text == text
+    assert parse(text.encode(other), encoding=other).text == text

@@ -24,6 +24,7 @@ from hypothesis import strategies as st
 from PIL import Image
 
 from domain.errors import DocumentRefused
+from domain.result.page_warnings import PICTURE_SLIDE_WARNING
 from parsegate_local.file_types import archives
 from parsegate_local.office.sheets import workbook as sheets
 from tests.support.samples.documents import make_documents
@@ -205,9 +206,8 @@ def test_powerpoint_slide_by_slide() -> None:
         "# The title\n\n- one\n  - two\n    lines\n\n\\# grouped\n\n| head |  |\n| --- | --- |\n|  | a\\|b |"
     )
     assert words.text == "The\ntitle\none\ntwo\nlines\n# grouped\nhead\t\n\ta|b"
-    for page, number in ((drawn, 2), (framed, 3)):
-        assert (page.success, page.text) == (False, "")
-        assert str(number) in page.error
+    for page in (drawn, framed):
+        assert (page.success, page.text, page.warnings) == (True, "", (PICTURE_SLIDE_WARNING,))
     assert (odd.page_number, odd.text) == (4, "no known kind")
 
 

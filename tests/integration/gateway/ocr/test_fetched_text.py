@@ -17,4 +17,6 @@ def test_fetched_text_is_read_in_its_charset(simulator, tmp_path, text, charset)
     answer = answering(reply(200, text.encode("cp1251"), f"text/plain; charset={charset}"))
     with RawServer(answer) as server, ocr_site(simulator, tmp_path, PARSEGATE_PRIVATE_HOSTS="127.0.0.1") as site:
         (page,) = pages_of(site.ocr({"document_url": f"http://127.0.0.1:{server.port}/a.txt"}, model="local"))
-    assert page["markdown"] == text.strip()
+    content, *notices = page["markdown"].split("\n\n")
+    is_guessed = text == LETTER
+    assert (content, ["windows-1251" in notice for notice in notices]) == (text.strip(), [True] * is_guessed)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from domain.result.provider_encoding import PROVIDER_ENCODING_WARNING
 from gateway.ocr import open_webui
 from models.tables import Job
 from parsegate_local.process import child_handle
@@ -74,3 +75,14 @@ def test_charset_of_an_earlier_upload_wins(site):
 def test_markdown_dialect_keeps_the_name_under_which_results_are_stored(site, name, media_type, stored_name):
     assert content_of(site.process(b"# Fees", name, {"Content-Type": media_type})) == "# Fees"
     assert Job.get().document.filename == stored_name
+
+
+def test_markdown_has_its_headings_and_tables_as_blocks(site):
+    markdown = b"# Leave\nStaff get 25 days.\n## Pay\n| Grade | Rate |\n|---|---|\n| A | 20 |\n"
+    (page,) = pages_of(site.ocr(inline(markdown, "text/markdown"), model="local"))
+    assert [block["type"] for block in page["blocks"]] == ["title", "text", "title", "table"]
+
+
+def test_a_paid_text_of_uncertain_encoding_has_a_notice(site):
+    (page,) = pages_of(site.ocr(inline("Café £650".encode("cp1252"), "text/plain"), model="cost_effective"))
+    assert (site.paid_pages(), PROVIDER_ENCODING_WARNING in page["markdown"]) == (1, True)
