@@ -12,7 +12,7 @@ from typing import Final
 from xml.etree.ElementTree import Element
 
 from domain.job.documents import ParsedPage
-from domain.result.page_warnings import PICTURE_WARNING
+from domain.result.page_warnings import PICTURE_SLIDE_WARNING, PICTURE_WARNING
 
 MIN_LARGE_SHARE: Final = 0.1
 """Of the page's area, as in a PDF."""
@@ -40,6 +40,11 @@ def with_picture_warning(page: ParsedPage, *, has_large_picture: bool) -> Parsed
     if not has_large_picture or not page.success or page.warnings:
         return page
     return replace(page, warnings=(PICTURE_WARNING,))
+
+
+def picture_slide(number: int) -> ParsedPage:
+    """Return the page of a slide that has only pictures. It is no failure, because no retry would read it."""
+    return ParsedPage(number, warnings=(PICTURE_SLIDE_WARNING,))
 
 
 def area_of_lengths(width: str, height: str) -> float:

@@ -13,7 +13,6 @@ from xml.parsers.expat import ExpatError
 from anydoc import Block, Document, to_document
 
 from domain.job.documents import ParsedPage
-from domain.result.page_warnings import PICTURE_SLIDE_WARNING
 from parsegate_local.office.drawing import theme_colours
 from parsegate_local.office.drawing_text import is_hidden, mark_scripts
 from parsegate_local.office.graphics.on_slides import rewrite_slide_graphics
@@ -29,7 +28,7 @@ from parsegate_local.office.package import (
     local_name,
     relationships_part,
 )
-from parsegate_local.office.pictures import with_picture_warning
+from parsegate_local.office.pictures import picture_slide, with_picture_warning
 from parsegate_local.office.slides.layout import Slide, kind_of
 from parsegate_local.office.slides.omissions import note_omissions
 from parsegate_local.office.slides.pictures import slides_with_large_pictures
@@ -164,6 +163,5 @@ def slide_pages(document: Document, numbers: list[int]) -> list[ParsedPage]:
     for number, blocks in zip(numbers, split_slides(document), strict=True):
         title = next((block for block in blocks if block.kind == "heading"), None)
         page = render_page(number, [block for block in blocks if block is not title], notes, title=title)
-        # A slide with only pictures is no failure, because no retry would read it.
-        pages.append(page if page.success else ParsedPage(number, warnings=(PICTURE_SLIDE_WARNING,)))
+        pages.append(page if page.success else picture_slide(number))
     return pages
