@@ -1,5 +1,6 @@
 """What the dashboard, the API and the commands say during and after an outage, with real processes."""
 
+import re
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -9,6 +10,7 @@ from playwright.sync_api import expect
 
 from tests.support.browser_cases import WIDE
 from tests.support.provider.simulator_control import make_pdf
+from tests.support.samples.fifty_documents import stats_of
 from tests.support.system.processes import Program
 from tests.support.waiting import until
 
@@ -34,6 +36,9 @@ class Site:
 
     def causes(self):
         return [job["cause"] for job in self.http.get("/v1/limits").json()["waiting"]]
+
+    def count_bought(self):
+        return stats_of(self.settings["LLAMA_CLOUD_BASE_URL"])["jobs_created"]
 
     def count_completed(self):
         return len(self.http.get("/v1/documents", params={"state": "completed"}).json()["items"])
@@ -116,32 +121,61 @@ def test_fallback_results_are_counted_until_they_are_redone(site, page, capture)
     expect(page.locator("#fallbacks")).to_have_count(0)
 
 
-def test_a_switch_to_the_local_parser_says_what_it_takes_and_how_to_buy_it(site, page, capture):
-    def save_mode(index):
-        page.goto("/dashboard/service")
-        page.get_by_role("radio").nth(index).check()
-        page.get_by_role("button", name="Save mode").click()
+def save_mode(page, name):
+    page.goto("/dashboard/service")
+    page.get_by_role("radio", name=name).check()
+    page.get_by_role("button", name="Save mode").click()
 
+
+def test_one_review_buys_what_a_switch_in_an_outage_left_without_a_paid_result(site, page, capture):
     site.faults({"html-error": 1})
-    for number in range(5):
-        site.submit(f"{number}.pdf")
+    for name in ("a.pdf", "b.pdf", "private.pdf"):
+        site.submit(name)
+    for name in ("real-1.pdf", "real-2.pdf"):
+        site.submit(name, mode="real")
+    until(lambda: site.causes() == ["outage"] * 5)
 
-    save_mode(2)
-    expect(page.locator("#taken")).to_contain_text("5 waiting jobs will get a local result")
+    save_mode(page, "Local parser only")
+    expect(page.locator("#taken")).to_contain_text("3 waiting jobs will get a local result")
     capture(page, "switch")
     page.get_by_role("button", name="Switch to the local parser").click()
-    until(lambda: site.count_completed() == 5, 60)
+    until(lambda: site.count_completed() == 3, 60)
+    expect(page.locator("#waiting")).to_contain_text("No jobs are waiting")
+    site.command("parse", "private.pdf", "--mode", "local")
     site.faults({"html-error": 0})
-    save_mode(0)
+    save_mode(page, re.compile("wait if it is unavailable"))
 
+    page.goto("/dashboard/jobs?state=cancelled")
+    expect(page.locator("main")).to_contain_text("real-1.pdf")
+    expect(page.locator("main")).not_to_contain_text("mode set real")
+    page.goto("/dashboard")
+    page.get_by_role("link", name="Buy them").click()
+    expect(page.locator("#taken .file")).to_have_count(5)
     capture(page, "taken")
     page.get_by_role("button", name="Parse 5 documents with LlamaParse").click()
-    expect(page.locator("#uploads")).to_contain_text("5 documents will be uploaded")
+    expect(page.locator("#uploads")).to_contain_text("4 documents will be uploaded")
+    expect(page.get_by_role("region", name="Table of skipped jobs")).to_contain_text("private.pdf")
     capture(page, "buy")
-    page.get_by_role("button", name="Parse 5 jobs with LlamaParse").click()
-    until(lambda: site.count_completed() == 10, 60)
+    page.get_by_role("button", name="Parse 4 jobs with LlamaParse").click()
+    until(lambda: site.count_completed() == 8, 60)
     page.goto("/dashboard/service")
-    expect(page.locator("#taken")).to_have_count(0)
+    expect(page.locator("#taken .file")).to_have_text(["private.pdf"])
+    assert site.count_bought() == 4
+
+
+def test_status_states_and_counts_the_admins_jobs_that_local_mode_lets_through(site, page, capture):
+    site.submit("before.pdf", mode="real")
+    until(lambda: site.count_completed() == 1, 60)
+    save_mode(page, "Local parser only")
+    site.submit("local.pdf")
+    site.submit("exempt.pdf", mode="real")
+    until(lambda: site.count_completed() == 3, 60)
+
+    expect(page.locator("#exempt")).to_contain_text(re.compile("^1 job "))
+    for name in ("Mode", "Change the mode"):
+        expect(page.get_by_role("region", name=name, exact=True)).to_contain_text("admin token")
+    capture(page, "exempt")
+    assert site.count_bought() == 2
 
 
 def test_a_purchase_in_an_outage_warns_of_another_fallback(site, page, capture):

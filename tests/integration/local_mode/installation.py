@@ -27,6 +27,7 @@ from parsegate_client import Client
 from parsegate_client import ParsegateError as ClientError
 from tests.integration.folders.site import Site, running_site
 from tests.support.dashboard_visitor import Visitor
+from tests.support.samples.encoded_text import page_with_pictures
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.world import KEY
 
@@ -63,8 +64,7 @@ def write(path, pages=2):
 def write_long_page(path):
     """Write a web page that the provider counts as eight pages. Its estimate is lower, since that skips pictures."""
     Path(path).parent.mkdir(parents=True, exist_ok=True)
-    pages = [f"<p>url(data:image/png;base64,{uuid4().hex * 80})" for _ in range(8)]
-    Path(path).write_text("\n".join([*pages, "<p>The end"]))
+    Path(path).write_bytes(page_with_pictures(8))
     return sha256_of(path)
 
 

@@ -29,6 +29,8 @@ from models.db.database import database, transaction
 from models.jobs.counts import count_by_state
 from models.jobs.listing import JobFilter, list_jobs
 from models.jobs.local_only import find_by_content, uploaded_documents
+from models.jobs.local_switch import count_exempt_jobs
+from models.jobs.unbought import count_unbought, list_unbought
 from models.money.budgets import find_balances, set_budget
 from models.money.usage import Calendar, UsageFilter, recent_days, spending_breakdown
 from models.money.usage_entries import select_entries
@@ -108,6 +110,9 @@ def test_no_query_scans_a_growing_table(simulator: RunningSimulator, tmp_path: P
         find_by_content(["0" * 64, "1" * 64], Reach("default"))
         uploaded_documents([UUID(int=1), UUID(int=2)])
         find_balances([GLOBAL_DAY], now, zone_info)
+        count_unbought(Reach("default"), now, 100)
+        list_unbought(Reach(), now, 500)
+        count_exempt_jobs(Reach("default"), now - timedelta(days=7))
         for look in dashboard(world).values():
             look()
         database.obj.query_hooks.clear()

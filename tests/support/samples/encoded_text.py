@@ -5,6 +5,7 @@ import json
 import random
 from contextlib import contextmanager
 from email.message import EmailMessage
+from uuid import uuid4
 
 import pytest
 
@@ -69,3 +70,9 @@ def priced_as_ordinary_text(kind="text"):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("actors.steps.budget_check.count_for_job", lambda *_, **__: count, raising=False)
         yield
+
+
+def page_with_pictures(pages):
+    """A web page that the provider counts as `pages` pages. Its estimate is lower, because that skips the pictures."""
+    pictures = [f"<p>url(data:image/png;base64,{uuid4().hex * 80})" for _ in range(pages)]
+    return "\n".join([*pictures, "<p>The end"]).encode()
