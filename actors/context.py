@@ -112,14 +112,18 @@ class Context:
         account = self.flags().exhausted
         return account if account is not None and self.clock() < account.until else None
 
-    def is_local_by_choice(self) -> bool:
-        """Whether the current mode is local because a setting or a switch names it."""
+    def is_taken_by_local_mode(self, job: Job) -> bool:
+        """Whether a job has no mode of its own, and the current one is local because a setting or a switch names it."""
+        if job.mode is not None:
+            return False
         settings = self.settings
         active = self.flags().mode(settings.effective_mode, names_local_mode=settings.names_local_mode)
         return active.is_local_by_choice and self.mode() is Mode.LOCAL
 
     def mode_of(self, job: Job) -> Mode:
         """Return the job's own mode, or else the current one."""
+        if self.is_taken_by_local_mode(job):
+            self.flags.invalidate()  # That binds the job for good, and it may be a purchase after the switch back.
         return job_mode(job) or self.mode()
 
     def parser_permit(self, job: Job) -> AbstractContextManager[None]:

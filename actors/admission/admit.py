@@ -143,9 +143,12 @@ def admit_job(
 ) -> Outcome:
     """Give a waiting job its attempt, with a reservation if it goes to the provider. For `abort`, see `apply`."""
     job = snapshot.job
+    is_taken = provenance is Provenance.STAND_IN and context.is_taken_by_local_mode(job)
 
     def event_for(reservation: events.Reservation) -> events.Admitted:
-        return events.Admitted(provenance=provenance, reservation=reservation, pricing=pricing)
+        return events.Admitted(
+            provenance=provenance, reservation=reservation, pricing=pricing, is_local_by_choice=is_taken
+        )
 
     if provenance is Provenance.REAL:
         # The price may have changed while the job waited, and a pass skips blocked jobs by their estimate.

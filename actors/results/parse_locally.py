@@ -44,7 +44,7 @@ def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why
         why=why,
         due_at=context.clock() + LEASE,
         in_local_mode=context.mode_of(snapshot.job) is Mode.LOCAL,
-        is_local_by_choice=snapshot.job.mode is None and context.is_local_by_choice(),
+        is_local_by_choice=context.is_taken_by_local_mode(snapshot.job),
     )
     if started := apply(context, snapshot, event):
         finish_local_parse(context, started.snapshot)

@@ -137,11 +137,15 @@ class PricingFailed(Event):
 
 
 class Admitted(Event):
-    """The job gets an attempt. `pricing` is given if it was only just priced and skips the queue."""
+    """The job gets an attempt. `pricing` is given if it was only just priced and skips the queue.
+
+    For `is_local_by_choice`, see `IngestStarted`. The worker that parses the job may know of another mode.
+    """
 
     provenance: Provenance
     reservation: Reservation
     pricing: Pricing | None = None
+    is_local_by_choice: bool = False
     new_attempt_id: UUID = field(default_factory=uuid4)
 
 

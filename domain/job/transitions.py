@@ -143,7 +143,10 @@ def _admitted(event: events.Admitted, change: Change) -> None:
         why = "local parser, no charge"
     if pages := PageSet.parse(event.reservation.target_pages):
         why = f"{why} for {pages.describe_with_noun()}"
-    _reserve(change, event.new_attempt_id, event.provenance, event.reservation, "admission", why)
+    code = TAKEN_BY_LOCAL_MODE if event.is_local_by_choice else None
+    _reserve(change, event.new_attempt_id, event.provenance, event.reservation, "admission", why, code)
+    if event.is_local_by_choice:
+        _keep_local(change)
 
 
 @_rule.register
@@ -325,9 +328,7 @@ def _ingest_started(event: events.IngestStarted, change: Change) -> None:
     if event.provenance is Provenance.STAND_IN:
         change.job["in_local_mode"] = event.in_local_mode
     if event.is_local_by_choice:
-        change.job["mode"] = Mode.LOCAL
-        change.job["is_kept_local"] = True
-        change.job["inherits_choice"] = True
+        _keep_local(change)
     if event.pages is not None:
         change.job["pages"] = event.pages
 
@@ -664,11 +665,22 @@ def _fail(change: Change, error: ParsegateError, initiator: str, state: JobState
         change.publishes = EventType.FAILED
 
 
+def _keep_local(change: Change) -> None:
+    """Bind a job to the local mode that was chosen while it waited."""
+    change.job |= {"mode": Mode.LOCAL, "is_kept_local": True, "inherits_choice": True}
+
+
 def _reserve(
-    change: Change, attempt_id: UUID, provenance: Provenance, reservation: events.Reservation, initiator: str, why: str
+    change: Change,
+    attempt_id: UUID,
+    provenance: Provenance,
+    reservation: events.Reservation,
+    initiator: str,
+    why: str,
+    code: str | None = None,
 ) -> None:
     job = change.snapshot.job
-    change.move_job(JobState.RESERVED, initiator, why, change.now + RECHECK_AFTER)
+    change.move_job(JobState.RESERVED, initiator, why, change.now + RECHECK_AFTER, code)
     change.job["message"] = None
     if reservation.pages is not None and change.job.get("pages_guessed", job.pages_guessed):
         change.job["pages"] = (job.parsed_pages or 0) + reservation.pages

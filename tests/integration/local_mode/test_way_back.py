@@ -8,6 +8,7 @@ import pytest
 
 from domain.money import page_limits
 from domain.reach import EVERYTHING
+from models.admin.runtime_settings import Cached, read_flags
 from models.jobs.unbought import LISTED_DAYS, count_unbought
 from tests.integration.local_mode import ways_in
 from tests.integration.local_mode.installation import (
@@ -270,3 +271,30 @@ def test_a_second_switch_puts_a_waiting_purchase_back_on_the_list(site):
     switch_back_and_buy(site)
 
     assert (site.bill, site.uploads, listed(site)) == (CREDITS, [content], [])
+
+
+def test_a_job_that_the_switch_admitted_is_listed_although_it_is_parsed_after_the_switch_back(site):
+    content = write("a.pdf")
+    job_id = post(site, "a.pdf")
+    site.set_mode("mock")
+    site.advance_jobs(1)
+    assert site.job(job_id)["state"] == "reserved"
+    site.set_mode("real")
+    site.assert_nothing_was_sent()
+
+    assert (listed(site), site.job(job_id)["is_kept_local"]) == ([job_id], True)
+    switch_back_and_buy(site)
+    site.assert_bought(content)
+
+
+def test_a_worker_that_has_not_seen_the_switch_back_does_not_take_the_purchase(site, monkeypatch):
+    content = write("a.pdf")
+    post(site, "a.pdf")
+    switch(site)
+    never_expiring = Cached(read_flags, monotonic=lambda: 0)
+    never_expiring()
+    monkeypatch.setitem(vars(site.world.services), "flags", never_expiring)
+
+    switch_back_and_buy(site)
+
+    site.assert_bought(content)
