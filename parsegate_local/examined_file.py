@@ -9,7 +9,7 @@ from typing import BinaryIO
 from domain.job.documents import PageCount
 from domain.job.long_sheets import has_sheets
 from parsegate_local.file_types.file_kind import HEAD_BYTES, may_be_text
-from parsegate_local.file_types.non_documents import detect_non_document, detect_unknown_type
+from parsegate_local.file_types.non_documents import detect_non_document, detect_unknown_type, has_private_key
 from parsegate_local.pool import ParserPool
 
 
@@ -28,6 +28,10 @@ class ExaminedFile:
     @property
     def is_non_document(self) -> bool:
         return detect_non_document(self.content, self.filename) or self.has_unknown_type
+
+    @cached_property
+    def has_private_key(self) -> bool:
+        return has_private_key(self.content)
 
     @cached_property
     def has_unknown_type(self) -> bool:

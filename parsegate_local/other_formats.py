@@ -11,6 +11,7 @@ from domain.result.page_warnings import summarize
 from parsegate_local.caveats import Caveat, collect_caveats, note_caveat
 from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import FileKind
+from parsegate_local.file_types.non_documents import has_private_key
 from parsegate_local.file_types.text_kind import text_kind
 from parsegate_local.office.reader import PageSelector, read_office
 from parsegate_local.office.sheets.xml_workbook import read_xml_workbook
@@ -33,15 +34,21 @@ def read_other_format(
     return ParsedDocument(pages, warnings=tuple(dict.fromkeys([*caveats.values(), *summarize(pages)])))
 
 
+def _note_undecoded_source(content: BinaryIO) -> None:
+    if has_private_key(content):
+        return  # A key has nothing to decode, and as a PDF it would be uploaded.
+    note_caveat(
+        Caveat.UNDECODED_SOURCE,
+        "The result is the file's source, which was not decoded. For what it encodes, convert the file to PDF.",
+    )
+
+
 def _read(
     content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector, charset: str | None
 ) -> list[ParsedPage]:
     detected = text_kind(content, filename, kind)
     if detected != "mail" and detect_encoded_text(content, filename):
-        note_caveat(
-            Caveat.UNDECODED_SOURCE,
-            "The result is the file's source, which was not decoded. For what it encodes, convert the file to PDF.",
-        )
+        _note_undecoded_source(content)
         if detected == "unknown":  # A print job begins with control characters.
             detected = "text"
     match detected:

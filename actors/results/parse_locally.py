@@ -16,7 +16,8 @@ from domain.job import events
 from domain.job.coverage import needed_pages
 from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.local_kinds import LocalKind, has_local_kind, ignored_option_warnings, local_kind_of
-from domain.job.non_documents import UNKNOWN_TYPE_NOT_UPLOADED, is_non_document
+from domain.job.long_sheets import has_long_sheet
+from domain.job.non_documents import PRIVATE_KEY_WARNING, is_non_document, refusal_of_unknown_type
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part, last_part, undivided_part
 from domain.job.states import AttemptState, JobState, Provenance
@@ -33,6 +34,7 @@ from models.storage.result_archive import write_archive
 from models.storage.store import staged_path
 from models.tables import Attempt, Job
 from parsegate_local.examined_file import ExaminedFile
+from parsegate_local.file_types.non_documents import has_private_key
 
 
 def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why: str) -> None:
@@ -110,9 +112,20 @@ def _parse(context: Context, job: Job) -> ParsedDocument:
     return parse_pages(context, job, str(needed_pages(job)))
 
 
-def _has_unknown_type(context: Context, job: Job) -> bool:
+def _describe_refusal(context: Context, job: Job, kind: LocalKind, error: DocumentRefused) -> DocumentRefused:
     with open_document(context.store, job) as content:
-        return ExaminedFile(context.parsers, content, job.document.filename).has_unknown_type
+        file = ExaminedFile(context.parsers, content, job.document.filename)
+        if is_non_document(job) and file.has_unknown_type:
+            message = refusal_of_unknown_type(has_private_key=file.has_private_key)
+            return DocumentRefused(message, reason="UNSUPPORTED_FILE_TYPE")
+    return DocumentRefused(f"{error} {kind.refusal_ending}", reason=error.reason)
+
+
+def _first_warning(context: Context, job: Job, kind: LocalKind) -> str:
+    if has_long_sheet(job):
+        return kind.warning
+    with open_document(context.store, job) as content:
+        return PRIVATE_KEY_WARNING if has_private_key(content) else kind.warning
 
 
 def _parse_local_kind(context: Context, job: Job, kind: LocalKind) -> ParsedDocument:
@@ -120,11 +133,9 @@ def _parse_local_kind(context: Context, job: Job, kind: LocalKind) -> ParsedDocu
     try:
         parsed = parse_pages(context, job, str(PageSet.selected_by({})))
     except DocumentRefused as error:
-        if is_non_document(job) and _has_unknown_type(context, job):
-            raise DocumentRefused(UNKNOWN_TYPE_NOT_UPLOADED, reason="UNSUPPORTED_FILE_TYPE") from error
-        raise DocumentRefused(f"{error} {kind.refusal_ending}", reason=error.reason) from error
+        raise _describe_refusal(context, job, kind, error) from error
     pages = tuple(replace(page, reason=kind.name) for page in parsed.pages)
-    warnings = (kind.warning, *parsed.warnings, *ignored_option_warnings(job, kind))
+    warnings = (_first_warning(context, job, kind), *parsed.warnings, *ignored_option_warnings(job, kind))
     return replace(parsed, pages=pages, warnings=warnings)
 
 

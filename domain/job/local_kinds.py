@@ -53,6 +53,9 @@ class FileFacts(Protocol):
     def is_non_document(self) -> bool: ...
 
     @property
+    def has_private_key(self) -> bool: ...
+
+    @property
     def has_long_sheet(self) -> bool: ...
 
 
@@ -62,7 +65,8 @@ def count_for_request(file: FileFacts, terms: RequestTerms) -> PageCount:
     A count of a local kind is always an estimate, because a job stores no other count.
     """
     count = as_ordinary_text(file.pages) if terms.mode is Mode.REAL else file.pages
-    if count.kind == ENCODED_TEXT:
+    # A long key is mostly Base64, but that is not why a person's key stays local.
+    if count.kind == ENCODED_TEXT and not (terms.documents_only and file.has_private_key):
         return count
     if terms.documents_only and file.is_non_document:
         return PageCount(count.pages, guessed=True, kind=NON_DOCUMENT)

@@ -24,7 +24,10 @@ _EARLIER_WARNING: Final = (
     "The file is parsed locally and is not uploaded, because it is a private key, JSON, or plain text under a name "
     "that is not a document's. To send it to LlamaParse, name it as the only input, with --mode real."
 )
-NON_DOCUMENT_WARNINGS: Final = frozenset({NON_DOCUMENT_WARNING, _EARLIER_WARNING})
+PRIVATE_KEY_WARNING: Final = (
+    "The file is parsed locally and is not uploaded, because it is a private key, or holds one."
+)
+NON_DOCUMENT_WARNINGS: Final = frozenset({NON_DOCUMENT_WARNING, PRIVATE_KEY_WARNING, _EARLIER_WARNING})
 """Every wording that a stored result may have."""
 NON_DOCUMENT_NOT_UPLOADED: Final = f"It was not uploaded, because it is {WHAT_IS_NO_DOCUMENT}. {HOW_TO_SEND}"
 """Ends a refusal."""
@@ -32,6 +35,13 @@ UNKNOWN_TYPE_NOT_UPLOADED: Final = (
     "It is not a document, so it was not uploaded: neither its name nor its content is of a type that LlamaParse reads."
 )
 """The whole refusal of such a file. It gives no way to send it, because the provider would refuse it too."""
+PRIVATE_KEY_NOT_UPLOADED: Final = "It is a private key, so it was not uploaded. No parser reads a key in this format."
+"""The whole refusal of a binary key."""
+
+
+def refusal_of_unknown_type(*, has_private_key: bool) -> str:
+    """Say why a non-document that no parser reads gets no result."""
+    return PRIVATE_KEY_NOT_UPLOADED if has_private_key else UNKNOWN_TYPE_NOT_UPLOADED
 
 
 def is_non_document(job: JobRow) -> bool:

@@ -7,6 +7,7 @@ from typing import Final
 from domain.errors import FAILURES_BEFORE_PARSING, NotFound, RequestConflict, StoreUnavailable, Waiting
 from domain.job.document_extensions import has_document_extension
 from domain.job.fallback import has_mock_pages
+from domain.job.local_kinds import has_local_kind
 from domain.job.local_only import has_local_only_tag
 from domain.job.states import FINAL, JobState
 from gateway.dashboard.words.labels import counted
@@ -28,6 +29,8 @@ def would_fail_again(job: Job) -> bool:
     is_fetched_again = document.source is not None and job.reason in FAILURES_BEFORE_PARSING
     if is_fetched_again or document.raw_sha256 is None:
         return False
+    if job.reason == "UNSUPPORTED_FILE_TYPE" and has_local_kind(job):
+        return True  # Its retry goes to the local parser too.
     was_parsed_locally = job.in_local_mode is not None  # The provider reads more types and sizes.
     return job.reason in _UNREADABLE or (job.reason in FAILURES_BEFORE_PARSING and not was_parsed_locally)
 

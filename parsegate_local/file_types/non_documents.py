@@ -30,7 +30,7 @@ def detect_non_document(content: BinaryIO, filename: str) -> bool:
 
     Under the name ``.key``, bytes in no known format count too, because that is what a raw key looks like.
     """
-    if has_json_name(filename) or detect_private_key(content) or holds_private_key(content):
+    if has_json_name(filename) or has_private_key(content):
         return True
     if not _may_name_non_document(filename):
         return False
@@ -41,6 +41,11 @@ def detect_non_document(content: BinaryIO, filename: str) -> bool:
     if kind == "text":
         return not is_office_xml(content) and not is_html_export(content, filename)
     return kind == "unknown" and file_suffix(filename) == _KEY_SUFFIX
+
+
+def has_private_key(content: BinaryIO) -> bool:
+    """Whether a file is a private key, or text that holds one."""
+    return detect_private_key(content) or holds_private_key(content)
 
 
 def detect_unknown_type(content: BinaryIO, filename: str, detect_extension: Callable[[], str | None]) -> bool:

@@ -3,6 +3,7 @@
 import pytest
 from playwright.sync_api import expect
 
+from domain.job.non_documents import PRIVATE_KEY_WARNING
 from domain.job.states import JobState
 from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
@@ -13,6 +14,9 @@ from tests.support.gateway_harness import uuid_of
 from tests.support.provider.scenarios import advance
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.samples.non_documents import unknown_types
+from tests.support.samples.office import docx
+from tests.support.samples.private_keys import long_pem
 from tests.support.serving_site import site_of
 
 __all__ = ["simulator"]
@@ -209,3 +213,45 @@ def test_a_cancelled_job_says_that_its_file_was_uploaded_only_if_it_arrived(site
     page.goto(f"/dashboard/jobs/{job.job_id}")
 
     expect(page.locator(".when")).to_contain_text(text)
+
+
+def test_an_upload_names_a_private_key_and_refuses_an_archive(site, page, capture):
+    (site.folder / "id_rsa").write_text(long_pem())
+    (site.folder / "project.zip").write_bytes(unknown_types()["project.zip"])
+    page.goto("/dashboard/upload")
+    page.set_input_files("#file", [site.folder / "id_rsa", site.folder / "project.zip"])
+    page.get_by_role("button", name="Upload and parse").click()
+
+    expect(page.get_by_role("heading", level=1)).to_have_text("1 of 2 files submitted")
+    expect(page.locator("#stayed-local")).to_contain_text("1 file.")
+    expect(page.get_by_role("row").filter(has_text="id_rsa")).to_contain_text("is a private key")
+    expect(page.get_by_role("row").filter(has_text="project.zip")).to_contain_text("Skipped")
+    capture(page, "key-and-archive")
+    [job] = Job.select()
+    site.world.run_until(job)
+    page.get_by_role("link", name="id_rsa").click()
+    expect(page.locator("main > .job > .warning")).to_have_text([PRIVATE_KEY_WARNING])
+    capture(page, "key-job")
+
+
+def test_an_upload_takes_a_word_file_that_is_named_like_an_archive(site, page):
+    (site.folder / "letter.zip").write_bytes(docx("<w:p><w:r><w:t>Dear tenants</w:t></w:r></w:p>"))
+    page.goto("/dashboard/upload")
+    page.set_input_files("#file", site.folder / "letter.zip")
+    page.get_by_role("button", name="Upload and parse").click()
+
+    page.wait_for_url("**/jobs/*done=ordered")
+    assert Job.select().count() == 1
+
+
+def test_the_job_of_an_archive_offers_nothing_that_would_fail(site, page, capture):
+    files = {"file": ("project.zip", unknown_types()["project.zip"])}
+    job_id = site.http.post("/v1/documents", files=files, data={"documents_only": "true"}).json()["job_id"]
+    site.wait(job_id)
+
+    page.goto(f"/dashboard/jobs/{job_id}")
+
+    expect(page.locator(".when")).to_contain_text("It is not a document")
+    expect(page.get_by_role("button", name="Retry")).to_have_count(0)
+    expect(page.locator("main")).not_to_contain_text("--mode real")
+    capture(page, "archive-job")

@@ -145,7 +145,7 @@ class JobPage(Page):
             "may_delete": may_change and is_own,
             "may_cancel": may_change and is_own and state not in FINAL,
             "may_retry": may_retry,
-            "advises_options": has_long_sheet(job) or is_non_document(job),
+            "advises_options": (has_long_sheet(job) or is_non_document(job)) and not would_fail_again(job),
             "is_retry_local": may_retry and mode_kept_by_retry(job, job) is not None,
             "may_upload": may_resubmit and offers_purchase(self._dependencies, job),
             "retry_id": last.job_id if last.redoes and last.job_id != source.job_id else None,

@@ -8,13 +8,16 @@ from uuid import NAMESPACE_OID, uuid5
 
 import falcon.asgi
 
-from domain.errors import StoreUnavailable, Waiting
+from domain.errors import DocumentRefused, StoreUnavailable, Waiting
+from domain.job.document_extensions import has_document_extension
+from domain.job.documents import NON_DOCUMENT
 from domain.job.known_files import KnownFiles, Restriction, restricted_fields
+from domain.job.non_documents import refusal_of_unknown_type
 from domain.job.submission import Submission
 from domain.settings import Mode
 from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
 from gateway.dashboard.session import FORM_KEY, check_form_key, current_session
-from gateway.dashboard.words.local_files import LOCAL_MODE
+from gateway.dashboard.words.local_files import LOCAL_MODE, PRIVATE_KEY
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.forms import Fields
@@ -67,12 +70,26 @@ class FileSubmitter(Service):
 
         try:
             submission = await self._dependencies.read(req, text_size(file.fields), validate)
+            await self._check_type(file, submission)
             accepted = await run_in(self._pool, self._accept, submission, file, bearer_of(req).name)
         except ITEM_ERRORS as error:
             return ActionResult.from_error(name, error)
         job = accepted.job
         await self._dependencies.enqueue_job(first_step(job), job)
         return ActionResult(name, job.job_id, stays_local=await self._why_local(job, submission, restriction))
+
+    async def _check_type(self, file: Upload, submission: Submission) -> None:
+        """Raise `DocumentRefused` for a file that no parser reads, such as a ZIP archive. Its job could only fail."""
+        filename = submission.display_name
+        if has_document_extension(filename):
+            return
+        try:
+            counted = await self._counting.count_stored(self._store, file.path, filename, submission.tenant)
+        except (*ITEM_ERRORS, StoreUnavailable, Waiting):
+            return  # Its job checks it again.
+        if counted.has_unknown_type and counted.in_mode_of(submission).pages.kind == NON_DOCUMENT:
+            message = refusal_of_unknown_type(has_private_key=counted.has_private_key)
+            raise DocumentRefused(message, reason="UNSUPPORTED_FILE_TYPE")
 
     async def _why_local(self, job: Job, submission: Submission, restriction: Restriction | None) -> str | None:
         """The key in `WHY_LOCAL` for a job that is not uploaded. Its own page says so too, if counting fails here."""
@@ -90,6 +107,8 @@ class FileSubmitter(Service):
         if file_suffix(filename) == ".pdf" and await run_in(self._pool, self._store.read_head, path, 4) == b"%PDF":
             return None  # Counting it would take longer than its upload.
         counted = await self._counting.count_stored(self._store, path, filename, job.tenant)
+        if counted.has_private_key:
+            return PRIVATE_KEY
         priced = counted.in_mode_of(submission)
         return priced.pages.kind if priced.has_local_kind else None
 

@@ -11,11 +11,13 @@ from domain.job.known_files import Restriction
 from domain.job.long_sheets import WHY_NOT_BOUGHT
 
 LOCAL_MODE: Final = "local_mode"
+PRIVATE_KEY: Final = "private_key"
 WHY_LOCAL: Final[Mapping[str, str]] = {
     Restriction.TAG: "This file has the tag local-only.",
     Restriction.CHOICE: "Local mode was chosen for this file. To buy it, choose Parse with LlamaParse on its job.",
     LOCAL_MODE: "Only the local parser is in use.",
     NON_DOCUMENT: "This file is not a document. Such files often hold keys or settings.",
+    PRIVATE_KEY: "This file is a private key, or holds one.",
     ENCODED_TEXT: f"{WHY_NOT_UPLOADED}.",
     LONG_SHEET: f"{WHY_NOT_BOUGHT}.",
 }

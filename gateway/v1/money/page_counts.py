@@ -135,6 +135,7 @@ class Counted:
         reused_ranges: which pages `reused_pages` counts, if the file was uploaded and others must be paid for.
         size_refusal: says that the file is too large for the local parser, if it was uploaded and is.
         is_non_document, has_long_sheet: by its content, or by the kind that an earlier quote gave it.
+        has_private_key, has_unknown_type: why it is a non-document, if it was uploaded.
     """
 
     filename: str
@@ -150,6 +151,8 @@ class Counted:
     reused_ranges: PageSet = EMPTY
     size_refusal: str | None = None
     is_non_document: bool = False
+    has_private_key: bool = False
+    has_unknown_type: bool = False
     has_long_sheet: bool = False
 
     @property
@@ -270,12 +273,16 @@ class PageCounter:
     def _count_content(self, content: BinaryIO, filename: str, limit_s: float, counts: CountedForm) -> Counted:
         pages = self._parsers.count(content, filename, limit_s=limit_s)
         name = upload_name(filename, lambda: self._parsers.detect_extension(content))
+        file = ExaminedFile(self._parsers, content, filename)
+        is_non_document = file.is_non_document
         return Counted(
             filename,
             pages,
             upload_name=name,
             size_refusal=size_refusal(content, filename),
-            is_non_document=ExaminedFile(self._parsers, content, filename).is_non_document,
+            is_non_document=is_non_document,
+            has_private_key=is_non_document and file.has_private_key,
+            has_unknown_type=is_non_document and file.has_unknown_type,
             has_long_sheet=has_sheets(pages) and self._has_long_sheet(content, filename, counts),
         )
 

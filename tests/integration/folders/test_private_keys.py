@@ -10,7 +10,7 @@ from domain.errors import RequestRejected
 from models.tables import Document, Job
 from tests.integration.folders.history import History, start_spending
 from tests.support.commands.earlier_runs import states
-from tests.support.samples.private_keys import pem, placeholder
+from tests.support.samples.private_keys import long_pem, pem, placeholder
 
 KEY = "in/key.txt"
 
@@ -73,6 +73,13 @@ def test_the_unsent_job_of_a_key_is_withdrawn(site, monkeypatch, is_only_file):
     else:
         assert uploads(site, "parse", "in", "-o", "out") == ["a.pdf"]
     assert ("key.txt", "cancelled") in states(site)
+
+
+@pytest.mark.parametrize("command", ["parse -o out", "quote"])
+def test_a_long_key_is_not_explained_as_base64(site, command):
+    Path("id_rsa").write_text(long_pem())
+    output = site.run(*command.split(), "id_rsa").output
+    assert ("private key" in output, "Base64" in output, "PDF" in output) == (True, False, False)
 
 
 def tags_of(content):

@@ -4,14 +4,14 @@ import json
 
 import pytest
 
-from domain.job.non_documents import HOW_TO_SEND, NON_DOCUMENT_WARNING
+from domain.job.non_documents import HOW_TO_SEND, NON_DOCUMENT_WARNING, PRIVATE_KEY_WARNING
 from domain.settings import Mode
 from models.admin.tokens import TokenScope
 from tests.support.money import pdf
 from tests.support.page_ranges import billed, daily_budget, result, retry, run, submit
 from tests.support.samples.encoded_text import mail, mailbox
 from tests.support.samples.non_documents import NON_DOCUMENTS, SETTINGS, keynote
-from tests.support.samples.private_keys import pem
+from tests.support.samples.private_keys import long_pem, pem
 from tests.support.serving_site import site_of
 from tests.support.system.raw_server import RawServer, answering, reply
 
@@ -47,12 +47,21 @@ def test_it_is_parsed_locally_in_every_mode_and_needs_no_budget(site, fields):
         assert (job["state"], job["provenance"], job["uploaded"]) == ("completed", "mock", False)
         assert (job["is_non_document"], job["is_encoded_text"], job["is_fallback"]) == (True, False, False)
         assert (job["credits"], job["saved_credits"], job["truncated"]) == (0, 0, False)
-        assert job["warnings"][0] == NON_DOCUMENT_WARNING
+        assert job["warnings"][0] == (PRIVATE_KEY_WARNING if b"PRIVATE KEY" in content else NON_DOCUMENT_WARNING)
         [page] = result(site, job["job_id"])["pages"]
         assert content.decode().splitlines()[0] in page["text"]
         assert page["reason"] == "non_document"
     assert site.world.stats()["jobs_created"] == 0
     assert redo_names(site) == []
+
+
+@pytest.mark.parametrize("fields", [ONLY, {}], ids=["a person's", "a program's"])
+@pytest.mark.parametrize("text", [long_pem(), f"For the staging server:\n{long_pem()}"], ids=["key", "note"])
+def test_a_key_that_is_mostly_base64_stays_local_as_a_key(site, text, fields):
+    quoted = quote(site, text.encode(), "id_rsa", **fields)
+    job = run(site, submit(site, text.encode(), "id_rsa", **fields))
+    assert (job["warnings"], job["uploaded"], job["is_non_document"]) == ([PRIVATE_KEY_WARNING], False, bool(fields))
+    assert (quoted["credits"], quoted["files"][0]["kind"] == "non_document") == (0, bool(fields))
 
 
 def test_documents_are_still_uploaded(site):

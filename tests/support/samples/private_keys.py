@@ -2,6 +2,7 @@
 
 import base64
 import json
+from hashlib import sha256
 
 BODY = base64.encodebytes(b"This only stands for a key. " * 6).decode()
 
@@ -16,3 +17,9 @@ def placeholder():
 
 def service_account():
     return json.dumps({"type": "service_account", "private_key": pem()}, indent=2)
+
+
+def long_pem():
+    """As long as a key for RSA, so that the file is mostly Base64."""
+    body = base64.encodebytes(b"".join(sha256(bytes([number])).digest() for number in range(60))).decode()
+    return pem("RSA PRIVATE KEY").replace(BODY, body)

@@ -19,6 +19,7 @@ from parsegate.cli.parse.decisions.decision import is_up_to_date
 from parsegate.cli.parse.drive.comparison import Comparison
 from parsegate.cli.parse.inputs.encodings import find_inputs_without_encoding
 from parsegate.cli.parse.inputs.finder import Input
+from parsegate.cli.parse.inputs.private_keys import holds_key
 from parsegate.cli.parse.plan.fingerprints import Fingerprints
 from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.report.progress import TRUNCATED_SOURCE_WARNING, Report
@@ -218,7 +219,9 @@ class Planner:
         """Whether a run with the provider does not send this file. Encoded text has rules of its own."""
         if "documents_only" not in self._fields or self._server.origin == Origin.LOCAL_PARSER:
             return False
-        return item.is_non_document() and (self._fields.get("mode") == Mode.REAL or not item.has_encoded_text())
+        if not item.is_non_document():
+            return False
+        return self._fields.get("mode") == Mode.REAL or not item.has_encoded_text() or holds_key(item.location)
 
     def _is_up_to_date(self, entry: Entry, origin: Origin) -> bool:
         if (entry.is_non_document or entry.has_long_sheet) and "documents_only" not in self._fields:
