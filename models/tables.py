@@ -127,7 +127,7 @@ class ReplacedSubmission(Base):
 
 
 class LocalChoice(Base):
-    """A choice of local mode for bytes that no job stands for (`models.jobs.local_choices`)."""
+    """A choice of local mode for bytes that no job stands for (`models.jobs.choice_histories`)."""
 
     sha256 = TextField()
     tenant = TextField()
@@ -136,6 +136,20 @@ class LocalChoice(Base):
 
     class Meta:
         primary_key = CompositeKey("sha256", "tenant", "user_id")
+
+
+class LocalChoiceEnd(Base):
+    """Ends the earlier choices of local mode for some bytes, without a purchase (`models.jobs.choice_histories`)."""
+
+    sha256 = TextField()
+    tenant = TextField()
+    user_id = UUIDField()
+    is_private = BooleanField()
+    """A private token asked for it, so it ends only its user's choices."""
+    ended_at = UtcField()
+
+    class Meta:
+        primary_key = CompositeKey("sha256", "tenant", "user_id", "is_private")
 
 
 class Job(Base):
@@ -672,5 +686,5 @@ TABLES = (
     *(RejectedWebhook, RejectionCount),
     *(UploadFile, CompatibleApiCall, JobWebhook),
     *(Erasure, ErasedItem, PendingWrite, StorageChange, TenantDeletion),
-    *(ReplacedSubmission, LocalChoice, Batch, Endpoint, Change, IdempotencyKey),
+    *(ReplacedSubmission, LocalChoice, LocalChoiceEnd, Batch, Endpoint, Change, IdempotencyKey),
 )

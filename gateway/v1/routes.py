@@ -9,7 +9,7 @@ from gateway.v1.documents.actions import JobCancel, JobCancelUnsent, JobRetry
 from gateway.v1.documents.batches import BatchCancel, Batches, BatchItem
 from gateway.v1.documents.claims import JobClaim
 from gateway.v1.documents.erasure import JobErasure
-from gateway.v1.documents.local_choices import LocalChoices
+from gateway.v1.documents.local_choices import EndLocalChoices, LocalChoices
 from gateway.v1.documents.local_only import LocalOnly, LocalOnlySearch
 from gateway.v1.documents.progress import JobEvents
 from gateway.v1.documents.redo import Redo
@@ -34,6 +34,7 @@ def command_routes(dependencies: Dependencies, counting: PageCounter) -> dict[st
         "/v1/documents/{job_id:uuid}": DocumentJob(dependencies),
         "/v1/sent": SentFiles(dependencies),
         "/v1/local-choices": LocalChoices(dependencies),
+        "/v1/local-choices/end": EndLocalChoices(dependencies),
         "/v1/local-only": LocalOnly(dependencies),
         "/v1/local-only/search": LocalOnlySearch(dependencies),
         "/v1/documents/{job_id:uuid}/result": Result(dependencies),

@@ -1,21 +1,9 @@
-"""Remembers the choices of local mode, and applies them to retries. `domain.job.local_choice` has the rule.
-
-A job's `is_kept_local` is a choice, also after its document was deleted. So is a deleted document's tag `local-only`.
-`LocalChoice` has the choices for bytes that no job stands for: a command kept its job elsewhere or needed none, or a
-correction replaced the file. It also has those of a trial, with `source_key` for a URL.
-"""
+"""Applies the tags and the choices of local mode to retries. `models.jobs.choice_histories` finds the choices."""
 
 from __future__ import annotations
 
-import hashlib
-from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime
-from typing import Any, Final
-from uuid import UUID
-
-from peewee import Case, chunked
+from collections.abc import Sequence
+from datetime import datetime
 
 from domain.errors import RequestConflict
 from domain.job.callers import Caller
@@ -37,52 +25,15 @@ from domain.job.states import JobState
 from domain.reach import Reach
 from domain.settings import Mode
 from models.admin.runtime_settings import read_flags
-from models.db.database import reading, transaction
+from models.db.database import reading
+from models.jobs.choice_histories import NEVER, find_kept_contents, read_histories, record_choices
 from models.jobs.corrections import of_same_submission
 from models.jobs.local_only import (
-    IDS_PER_QUERY,
-    content_hash,
     find_tagged_contents,
-    has_provider_pages,
-    is_local_only,
     was_uploaded,
 )
 from models.jobs.unbought import find_taken_job
-from models.tables import Document, Job, LocalChoice
-
-_NEVER: Final = datetime.min.replace(tzinfo=UTC)
-
-
-@dataclass
-class _History:
-    """When a tenant last chose local mode for a file, and when it last asked for pages that the provider parsed.
-
-    Attributes:
-        requested_at: like `chosen_at`, without the jobs that only inherit a choice, as from a switch of mode.
-        has_whole_result: a stored result has every page that was asked for, which outweighs every choice.
-    """
-
-    chosen_at: datetime = _NEVER
-    requested_at: datetime = _NEVER
-    bought_at: datetime = _NEVER
-    has_whole_result: bool = False
-
-    @property
-    def is_kept(self) -> bool:
-        return self.chosen_at > self.bought_at and not self.has_whole_result
-
-
-_Histories = defaultdict[tuple[str, str], _History]
-"""By a file's hash or URL, and the tenant."""
-
-
-def record_choices(hashes: Collection[str], tenant: str, user_id: UUID, now: datetime) -> None:
-    """Remember that local mode was chosen for the files with these SHA-256 hashes."""
-    rows = [{"sha256": sha256, "tenant": tenant, "user_id": user_id, "chosen_at": now} for sha256 in sorted({*hashes})]
-    key = [LocalChoice.sha256, LocalChoice.tenant, LocalChoice.user_id]
-    with transaction():
-        for some in chunked(rows, IDS_PER_QUERY):
-            LocalChoice.insert_many(some).on_conflict(conflict_target=key, preserve=[LocalChoice.chosen_at]).execute()
+from models.tables import Job
 
 
 def record_replaced_choice(last: Job, now: datetime) -> None:
@@ -95,79 +46,6 @@ def record_replaced_choice(last: Job, now: datetime) -> None:
 def find_known_files(hashes: Sequence[str], reach: Reach) -> KnownFiles:
     """The tags and choices within reach for the files with these SHA-256 hashes."""
     return KnownFiles(find_tagged_contents(hashes, reach), find_kept_contents(hashes, reach))
-
-
-def find_kept_contents(hashes: Collection[str], reach: Reach) -> set[str]:
-    """Those of the SHA-256 hashes for which a tenant chose local mode, unless it has had the provider parse them."""
-    histories = _Histories(_History)
-    for some in chunked(hashes, IDS_PER_QUERY):
-        _read_jobs(histories, content_hash(), some, reach)
-        _read_choices(histories, {sha256: sha256 for sha256 in some}, reach)
-    return _kept_files(histories)
-
-
-def find_unbought_contents(hashes: Collection[str], reach: Reach) -> set[str]:
-    """Those of the SHA-256 hashes that a new choice would keep local, because no whole paid result outweighs it."""
-    histories = _Histories(_History)
-    for some in chunked(hashes, IDS_PER_QUERY):
-        _read_jobs(histories, content_hash(), some, reach)
-    return set(hashes) - {file for (file, _), history in histories.items() if history.has_whole_result}
-
-
-def find_kept_sources(urls: Sequence[str], reach: Reach) -> set[str]:
-    """Like `find_kept_contents`, for URLs. This scans the documents, and a deleted one has no URL."""
-    histories = _Histories(_History)
-    if urls:
-        _read_jobs(histories, Document.source, urls, reach)
-        _read_choices(histories, {source_key(url): url for url in urls}, reach)
-    return _kept_files(histories)
-
-
-def source_key(url: str) -> str:
-    """What stands for a URL in `LocalChoice`."""
-    return hashlib.sha256(url.encode()).hexdigest()
-
-
-def _kept_files(histories: _Histories) -> set[str]:
-    return {file for (file, _), history in histories.items() if history.is_kept}
-
-
-def _read_choices(histories: _Histories, files_by_key: Mapping[str, str], reach: Reach) -> None:
-    """Add the rows of `LocalChoice` that have one of these keys."""
-    with reading():
-        choices = list(LocalChoice.select().where(LocalChoice.sha256.in_(list(files_by_key))))
-    for choice in choices:
-        if reach.covers(choice.tenant, choice.user_id):
-            history = histories[files_by_key[choice.sha256], choice.tenant]
-            history.chosen_at = max(history.chosen_at, choice.chosen_at)
-            history.requested_at = max(history.requested_at, choice.chosen_at)
-
-
-def _read_jobs(histories: _Histories, key: Any, values: Sequence[str], reach: Reach) -> None:
-    """Add the jobs of the documents whose `key` is one of the `values`."""
-    has_deleted_tag = Document.deleted_at.is_null(False) & is_local_only()
-    is_choice = (Job.is_kept_local | has_deleted_tag) & ~Document.has_automatic_tag
-    is_bought = has_provider_pages() & ~Job.simulated
-    of_document = (key.alias("file"), Document.tenant, Document.user_id, Document.deleted_at)
-    of_job = (Job.created_at, Job.state, Job.options, Case(None, [(is_bought, 1)], 0).alias("is_bought"))
-    inherits_choice = Case(None, [(Job.inherits_choice & ~has_deleted_tag, 1)], 0).alias("is_inherited")
-    # The reach is not part of the query, or the database might prefer the index of a user's documents.
-    query = Job.select(*of_document, *of_job, inherits_choice).join(Document)
-    with reading():
-        rows: list[Any] = list(query.where(key.in_(values), Job.replaced_by.is_null(), is_choice | is_bought).objects())
-    for row in rows:
-        if not reach.covers(row.tenant, row.user_id):
-            continue
-        history = histories[row.file, row.tenant]
-        if not row.is_bought:
-            history.chosen_at = max(history.chosen_at, row.created_at)
-            if not row.is_inherited:
-                history.requested_at = max(history.requested_at, row.created_at)
-            continue
-        # A whole stored result outweighs every choice. Any other leaves pages to buy, so a later choice counts.
-        is_whole = row.state == JobState.COMPLETED and not row.options.get("page_ranges")
-        history.has_whole_result |= is_whole and row.deleted_at is None
-        history.bought_at = max(history.bought_at, row.created_at)
 
 
 def mode_for_retry(job: Job, last: Job, flags: LocalFlags, active: EffectiveMode) -> JobMode:
@@ -249,18 +127,13 @@ def _was_cancelled_by_switch(job: Job) -> bool:
 def _has_other_choice(taken: Job) -> bool:
     """Whether anything but a switch chose local mode for the file of a job that a switch took."""
     document = taken.document
-    reach = _reach_of(taken)
-    histories = _Histories(_History)
-    if document.content_sha256 is not None:
-        _read_jobs(histories, content_hash(), [document.content_sha256], reach)
-        _read_choices(histories, {document.content_sha256: document.content_sha256}, reach)
-    elif document.source is not None:
-        _read_jobs(histories, Document.source, [document.source], reach)
-        _read_choices(histories, {source_key(document.source): document.source}, reach)
+    content = document.content_sha256
+    urls = [document.source] if content is None and document.source is not None else []
+    histories = read_histories([] if content is None else [content], urls, _reach_of(taken))
     # Only a program's plain submission gets to the provider without lifting the choices before it.
     lifts_choices = taken.mode in PROVIDER_MODES or taken.redoes is not None or _is_of_person(taken)
-    lifted_at = taken.created_at if lifts_choices else _NEVER
-    return any(history.requested_at > max(lifted_at, history.bought_at) for history in histories.values())
+    lifted_at = taken.created_at if lifts_choices else NEVER
+    return any(history.requested_at > max(lifted_at, history.bought_at) for history in histories)
 
 
 def _is_of_person(first: Job) -> bool:

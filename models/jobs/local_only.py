@@ -11,7 +11,7 @@ from peewee import chunked, fn
 
 from domain.job import events
 from domain.job.local_only import has_local_only_tag
-from domain.job.states import FROM_PROVIDER, UNSENT
+from domain.job.states import FROM_PROVIDER, UNSENT, JobState, Provenance
 from domain.reach import Reach
 from domain.settings import Mode, Settings
 from models.admin.audit_log import ChangeKind, record_change
@@ -58,6 +58,23 @@ def find_tagged_contents(hashes: Sequence[str], reach: Reach) -> dict[str, list[
     for job in filter(is_protected, _latest_jobs(content_hash().in_(hashes) & is_local_only(), reach)):
         tagged.setdefault(str(job.document.content_sha256), []).append(str(job.job_id))
     return tagged
+
+
+def find_unsent_uploads(hashes: Sequence[str], reach: Reach) -> list[Job]:
+    """The jobs in reach that wait to be sent, and may upload a file with one of these SHA-256 hashes."""
+    return _latest_jobs(content_hash().in_(hashes) & Job.state.in_(list(UNSENT)) & _may_upload(), reach)
+
+
+def find_routed_contents(hashes: Sequence[str], reach: Reach) -> set[str]:
+    """Those of the SHA-256 hashes of which routing has parsed every page locally, in a job that could have paid."""
+    is_routed = (Job.provenance == Provenance.ROUTED) & (Job.state == JobState.COMPLETED) & ~Job.simulated
+    jobs = _latest_jobs(content_hash().in_(hashes) & is_routed & _may_upload(), reach) if hashes else []
+    whole = (job for job in jobs if not job.in_local_mode and not job.options.get("page_ranges"))
+    return {str(job.document.content_sha256) for job in whole}
+
+
+def _may_upload() -> Any:
+    return (Job.mode.is_null() | (Job.mode != Mode.LOCAL)) & ~is_local_only()
 
 
 def find_by_source(urls: Sequence[str], reach: Reach) -> list[Job]:

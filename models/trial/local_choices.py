@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from operator import itemgetter
 from typing import Any
 
-from peewee import Database, DatabaseError, chunked
+from peewee import EXCLUDED, Database, DatabaseError, chunked
 
 from domain.errors import ParsegateError
 from domain.settings import Mode
 from models.db.database import reading, transaction
-from models.jobs.local_choices import source_key
+from models.jobs.choice_histories import source_key
 from models.jobs.local_only import IDS_PER_QUERY, is_local_only
 from models.tables import Document, Job, LocalChoice
 from models.trial.databases import Databases, UnreadableTrial
@@ -19,15 +20,19 @@ from models.trial.databases import Databases, UnreadableTrial
 def copy_local_choices(databases: Databases) -> None:
     """Give the open live data the choices that it lacks. A tag `local-only` becomes one, as after a deletion.
 
-    They keep their times, so a copy never outweighs a later purchase.
+    They keep their times, so a copy never outweighs a later purchase or end.
 
     Raises:
         UnreadableTrial: nothing was copied.
     """
     columns = [LocalChoice.sha256, LocalChoice.tenant, LocalChoice.user_id, LocalChoice.chosen_at]
-    for rows in chunked(_read_trial(databases, columns), IDS_PER_QUERY):
+    oldest_first = sorted(_read_trial(databases, columns), key=itemgetter(-1))
+    newest = {row[:-1]: row for row in oldest_first}
+    is_later = EXCLUDED.chosen_at > LocalChoice.chosen_at
+    for rows in chunked(newest.values(), IDS_PER_QUERY):
+        insert = LocalChoice.insert_many(rows, columns)
         with transaction():
-            LocalChoice.insert_many(rows, columns).on_conflict_ignore().execute()
+            insert.on_conflict(conflict_target=columns[:-1], preserve=columns[-1:], where=is_later).execute()
 
 
 def _read_trial(databases: Databases, columns: list[Any]) -> list[Any]:
@@ -46,9 +51,9 @@ def _read_trial(databases: Databases, columns: list[Any]) -> list[Any]:
 
 
 def _choices_of_jobs(source: Database) -> Iterator[tuple[Any, ...]]:
-    """Yield a row of `LocalChoice` for each local job's bytes and for its URL, the newest first."""
+    """Yield a row of `LocalChoice` for each local job's bytes and for its URL."""
     jobs = Job.select(Document.raw_sha256, Document.source, Job.tenant, Document.user_id, Job.created_at).join(Document)
-    jobs = jobs.where((Job.mode == Mode.LOCAL) | is_local_only()).order_by(Job.created_at.desc())
+    jobs = jobs.where((Job.mode == Mode.LOCAL) | is_local_only())
     if any(column.name == "has_automatic_tag" for column in source.get_columns("document")):
         jobs = jobs.where(~Document.has_automatic_tag)
     for sha256, url, *rest in jobs.tuples().execute(source):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Annotated, Final
 from uuid import uuid4
 
@@ -15,14 +16,21 @@ from domain.reach import Reach
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json, validate_object
-from gateway.http.responses import DocumentId, JobId, Omittable, ResponseModel
+from gateway.http.responses import DocumentId, JobId, Omittable, ResponseModel, Time
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import SubmissionValidator
 from models.admin.tokens import Bearer, TokenScope
-from models.jobs.local_choices import find_kept_contents, find_kept_sources, find_unbought_contents
-from models.jobs.local_only import find_by_content, find_by_id, find_by_source, is_protected, uploaded_documents
+from models.jobs.choice_histories import read_histories
+from models.jobs.local_only import (
+    find_by_content,
+    find_by_id,
+    find_by_source,
+    find_routed_contents,
+    is_protected,
+    uploaded_documents,
+)
 from models.jobs.records import request_local_only
 from models.tables import Document, Job
 
@@ -92,8 +100,14 @@ class LocalOnlySearchResponse(ResponseModel):
     documents: list[FoundDocument]
     kept_local: list[str] = Field(
         description="The given hashes and URLs for which local mode was chosen, or whose deleted document had the tag. "
-        "Those that the provider has already parsed are left out."
+        "Those that the provider has already parsed are left out, and so are those whose choice was ended."
     )
+    chosen_at: dict[str, Time] = Field(description="When local mode was last chosen, for each choice that lasts.")
+    ended_at: dict[str, Time] = Field(description="When a choice was last ended, unless a later one lasts.")
+    routed: list[str] = Field(
+        description="Those of `chosen` of which routing has parsed every page locally, in a job for the provider."
+    )
+    answered_at: Time = Field(description="The server's time. It serves as `chosen_before` when you end a choice.")
 
 
 class LocalOnlyResponse(ResponseModel):
@@ -119,7 +133,7 @@ class LocalOnlySearch(Resource):
         file does not count.
         """
         request = validate_object(LocalOnlySearchRequest, await read_json(req, MAX_JSON_BYTES, USAGE))
-        resp.media = await run_in(self._pool, _search, request, bearer_of(req))
+        resp.media = await run_in(self._pool, _search, request, bearer_of(req), self._clock())
 
 
 class LocalOnly(Resource):
@@ -163,7 +177,7 @@ class LocalOnly(Resource):
         return LocalOnlyResponse(documents=documents)
 
 
-def _search(request: LocalOnlySearchRequest, bearer: Bearer) -> LocalOnlySearchResponse:
+def _search(request: LocalOnlySearchRequest, bearer: Bearer, now: datetime) -> LocalOnlySearchResponse:
     reach = bearer.reach
     searched = reach.with_colleagues()
     found = [*find_by_content(request.sha256, searched), *find_by_source(request.source_urls, searched)]
@@ -175,9 +189,19 @@ def _search(request: LocalOnlySearchRequest, bearer: Bearer) -> LocalOnlySearchR
         else:
             of_colleagues.append(job.document)
     documents += _matched_values(of_colleagues, request)
-    kept = find_kept_contents(request.sha256, searched) | find_kept_sources(request.source_urls, searched)
-    kept |= find_unbought_contents(request.chosen, bearer.tenant_reach.with_colleagues())
-    return LocalOnlySearchResponse(documents=documents, kept_local=sorted(kept))
+    histories = read_histories([*request.sha256, *request.chosen], request.source_urls, searched)
+    own_reach = bearer.tenant_reach.with_colleagues()
+    chosen_at = histories.lasting_choices()
+    kept = chosen_at.keys() & {*request.sha256, *request.source_urls}
+    kept |= set(request.chosen) - histories.whole_results(own_reach.tenant)
+    return LocalOnlySearchResponse(
+        documents=documents,
+        kept_local=sorted(kept),
+        chosen_at=chosen_at,
+        ended_at=histories.ends(own_reach.tenant),
+        routed=sorted(find_routed_contents(request.chosen, own_reach)),
+        answered_at=now,
+    )
 
 
 def _describe_document(job: Job, request: LocalOnlySearchRequest) -> FoundDocument:

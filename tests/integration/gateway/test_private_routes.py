@@ -105,7 +105,9 @@ def requests_without_path_ids(other, content):
     document_ids = [str(document.given_id) for document in Document.select()]
     yield "POST", "/v1/local-only/search", {"json": hashes}, 200
     yield "POST", "/v1/local-choices", {"json": hashes | {"user_id": "bob"}}, 403
+    yield "POST", "/v1/local-choices/end", {"json": hashes | {"user_id": "bob"}}, 403
     yield "POST", "/v1/local-choices", {"json": {"sha256": ["0" * 64]}}, 200
+    yield "POST", "/v1/local-choices/end", {"json": {"sha256": ["0" * 64]}}, 200
     yield "POST", "/v1/local-only", {"json": hashes | {"user_id": "bob"}}, 403
     yield "POST", "/v1/local-only", {"json": hashes | {"tenant": "globex"}}, 403
     yield "POST", "/v1/local-only", {"json": hashes | {"document_ids": document_ids}}, 200

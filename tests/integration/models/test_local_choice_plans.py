@@ -7,7 +7,7 @@ from bench.copies import grow
 from bench.growth import parse_one
 from domain.reach import Reach
 from models.db.database import database
-from models.jobs.local_choices import find_kept_contents, record_choices
+from models.jobs.choice_histories import find_kept_contents, record_choices
 from models.jobs.local_only import find_tagged_contents
 from models.tables import Document
 from tests.support.database import state_of
@@ -55,4 +55,6 @@ def test_the_search_uses_indexes_on_postgresql(simulator, tmp_path):
             for sql, params in selects_of_search(hashes(10), Reach("default")):
                 plan = "\n".join(line for (line,) in cursor.execute(f"EXPLAIN {sql}", params))
                 assert "Seq Scan" not in plan, plan
-                assert "document_by_content" in plan or "local_choice_pkey" in plan, plan
+                assert (
+                    "document_by_content" in plan or "local_choice_pkey" in plan or "local_choice_end_pkey" in plan
+                ), plan

@@ -8,7 +8,7 @@ from domain.reach import Reach
 from gateway.dependencies import host_now
 from models.db.database import database
 from models.db.startup import database_url
-from models.jobs.local_choices import find_kept_contents, find_kept_sources, record_choices
+from models.jobs.choice_histories import end_choices, find_kept_contents, read_histories, record_choices
 from models.tables import Document, Job, LocalChoice
 from models.trial.databases import Databases
 from tests.support.data_sets import LIVE, TRIAL, Installation
@@ -57,8 +57,23 @@ def test_a_url_stays_local_too(site):
         Document.update(source=urls[text]).where(Document.raw_sha256 == parse(site, text, **fields)).execute()
 
     site.start(LIVE)
-    assert find_kept_sources(list(urls.values()), Reach("default")) == {urls["chosen"]}
-    assert find_kept_sources(list(urls.values()), Reach("other")) == set()
+    assert read_histories([], list(urls.values()), Reach("default")).lasting_choices().keys() == {urls["chosen"]}
+    assert read_histories([], list(urls.values()), Reach("other")).lasting_choices() == {}
+
+
+@pytest.mark.both_databases
+def test_an_ended_choice_does_not_return_from_the_trial_but_a_later_one_does(site):
+    user_id = uuid4()
+    record_choices([WITHOUT_JOB], "default", user_id, host_now())
+    site.start(LIVE)
+    end_choices([WITHOUT_JOB], Reach("default", user_id), host_now())
+    site.start(LIVE)
+    assert find_kept_contents([WITHOUT_JOB], Reach("default")) == set()
+
+    site.start(TRIAL)
+    record_choices([WITHOUT_JOB], "default", user_id, host_now())
+    site.start(LIVE)
+    assert find_kept_contents([WITHOUT_JOB], Reach("default")) == {WITHOUT_JOB}
 
 
 @pytest.mark.both_databases
