@@ -1,9 +1,9 @@
-"""What ``parse``, ``submit`` and ``compare`` ask and tell a server about local mode, before they send it a file."""
+"""The mode of the submissions of ``parse``, ``submit`` and ``compare``, and what their flags say about local files."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -11,17 +11,16 @@ import click
 
 from domain.config.sources import TOKEN_FILE
 from domain.errors import BadSetting
-from domain.job.known_files import KnownFiles
 from domain.job.local_switch import PROVIDER_MODES
 from domain.settings import Mode, Settings
 from parsegate.cli.connection import call, uses_server_of_data_dir
+from parsegate.cli.local_memory.choices import Choices
+from parsegate.cli.local_memory.files import File
+from parsegate.cli.local_memory.home import HomeLog
+from parsegate.cli.local_memory.server_choices import ServerChoices, older_server
 from parsegate.runtime.data_folder import read_line
-from parsegate.runtime.home_notes import read_local_files
 from parsegate_client import Client
 
-MAX_LOOKUP_VALUES: Final = 1000
-"""The server's limit for one request."""
-_SEARCH: Final = "/v1/local-only/search"
 STAYS_LOCAL: Final = "This command's settings choose local mode, so this is local, although the server is not."
 OVERTAKEN: Final = "The server was switched to local mode after this command began, so it uploads nothing more."
 
@@ -36,10 +35,7 @@ def read_status(client: Client) -> dict[str, Any]:
     """Return ``GET /v1/mode``. Raises `BadSetting` for a server that would not keep local files local."""
     status = call(client, "GET", "/v1/mode")
     if "version" not in status:
-        raise BadSetting(
-            f"The server at {client.base_url} is older than this command, and could upload files that should stay "
-            "local. Upgrade it. Nothing was sent."
-        )
+        raise older_server(client)
     return status
 
 
@@ -123,7 +119,7 @@ class CommandMode:
 
 
 def is_users_installation(settings: Settings) -> bool:
-    """Whether a command uses its data directory's running server as the owner, and so adds to the list of local files.
+    """Whether a command uses its data directory's running server as the owner, and so writes choices at home.
 
     Any other server or token may be another tenant's, whose choices must not bind this user's other work.
     """
@@ -132,49 +128,11 @@ def is_users_installation(settings: Settings) -> bool:
     return is_owner and uses_server_of_data_dir(settings)
 
 
-def find_known_files(
-    client: Client, hashes: Sequence[str], urls: Sequence[str] = (), *, user_id: str | None = None, dry_run: bool
-) -> KnownFiles:
-    """Ask the server which of the files must stay local.
-
-    Those on the home directory's list count as choices. The server records these, except in a dry run.
-    """
-    known = KnownFiles()
-    for name, values in (("sha256", hashes), ("source_urls", urls)):
-        for response in post_in_batches(client, _SEARCH, name, values):
-            known.kept_local.update(response["kept_local"])
-            for document in response["documents"]:
-                file = document.get("source_url", document["sha256"])
-                known.tagged.setdefault(file, []).append(document.get("job_id"))
-    listed = read_local_files().intersection(hashes).difference(known.kept_local, known.tagged)
-    responses = post_in_batches(client, _SEARCH, "chosen", sorted(listed))
-    unbought = [sha256 for response in responses for sha256 in response["kept_local"]]
-    known.kept_local.update(unbought)
-    if not dry_run:
-        record_choices(client, unbought, user_id)
-    return known
-
-
 def hand_over_local_files(client: Client, settings: Settings) -> None:
-    """Tell the user's own server the whole list, before a command acts on stored files."""
-    if is_users_installation(settings):
-        find_known_files(client, sorted(read_local_files()), dry_run=False)
-
-
-def record_choices(client: Client, hashes: Sequence[str], user_id: str | None) -> None:
-    """Tell the server that local mode was chosen for these files, because some may get no new job there."""
-    list(post_in_batches(client, "/v1/local-choices", "sha256", hashes, user_id=user_id))
-
-
-def post_in_batches(
-    client: Client, path: str, name: str, values: Sequence[str], **fields: str | None
-) -> Iterator[dict[str, Any]]:
-    """Send the `values` in a field called `name`, in as many requests as the server needs, and yield the responses."""
-    for start in range(0, len(values), MAX_LOOKUP_VALUES):
-        yield call(client, "POST", path, json={name: values[start : start + MAX_LOOKUP_VALUES], **fields})
-
-
-def describe_kept(number: int) -> str:
-    """Say how many files a command did not upload because of an earlier choice, and how to buy them."""
-    files, them = ("1 file", "it") if number == 1 else (f"{number:,} files", "them")
-    return f"Kept {files} local, because local mode was chosen for {them}. To buy {them}, add --upload-local."
+    """Tell the user's own server all choices of the home directory, before a command acts on stored files."""
+    if not is_users_installation(settings):
+        return
+    home = HomeLog()
+    choices = Choices(ServerChoices(client), home, is_own=True, dry_run=False)
+    known = choices.find([], home.chosen_contents())
+    choices.share([File(content) for content in known.kept_local])

@@ -61,8 +61,8 @@ def submit(
 ) -> None:
     """Submit documents for parsing.
 
-    A file for which local mode was chosen earlier stays local, unless you add --upload-local or --mode real. One that
-    the server knows as local-only gets that tag.
+    A file for which local mode was chosen earlier stays local, until you add --upload-local or --mode real. One that
+    the server knows as local-only, or that is in a place of that tag (parsegate local list), gets the tag.
 
     Example: parsegate submit policy.pdf --wait
     """
@@ -72,13 +72,13 @@ def submit(
     warn_of_keys([str(path) for path in files])
     with connect(timeout_s=UPLOAD_TIMEOUT_S) as client:
         given = None if mode is None else Mode(mode)
-        command_mode, submissions = plan_submissions(
-            client, files, fields, given, upload_local=upload_local, dry_run=dry_run
-        )
+        plan = plan_submissions(client, files, fields, given, upload_local=upload_local, dry_run=dry_run)
         if dry_run:
-            quote_submissions(submissions, as_json)
+            quote_submissions(plan.submissions, as_json)
             return
-        jobs, failure = _submit_all(client, submissions, command_mode)
+        jobs, failure = _submit_all(client, plan.submissions, plan.mode)
+        if failure is None:
+            plan.end_choices()
         if wait and failure is None:
             from parsegate.cli.watch import watch_jobs
 

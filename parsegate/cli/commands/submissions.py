@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -19,18 +19,14 @@ from domain.settings import Mode, read_settings
 from parsegate.cli.commands.money import show_quote
 from parsegate.cli.connection import uses_server_of_data_dir
 from parsegate.cli.formatting import pluralize
-from parsegate.cli.local_mode import (
-    STAYS_LOCAL,
-    CommandMode,
-    describe_kept,
-    fields_for_inputs,
-    find_known_files,
-    is_users_installation,
-    read_status,
-    record_choices,
-)
+from parsegate.cli.local_memory import notes
+from parsegate.cli.local_memory.choices import Choices
+from parsegate.cli.local_memory.files import File, Spelling
+from parsegate.cli.local_memory.home import HomeLog
+from parsegate.cli.local_memory.places import Places, find_public_copies
+from parsegate.cli.local_memory.server_choices import ServerChoices
+from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, fields_for_inputs, is_users_installation, read_status
 from parsegate.cli.parse.server.joined_server import PlanPrice, keep_to_own_budget
-from parsegate.runtime.home_notes import add_local_files
 from parsegate_client import Client
 
 
@@ -45,6 +41,14 @@ class FileSubmission(NamedTuple):
         return bool(self.fields.get("keep_local")) or has_local_only_tag(self.fields.get("tags", ()))
 
 
+class SubmissionPlan(NamedTuple):
+    """A command's submissions. `end_choices` must be called once the server has accepted them all."""
+
+    mode: CommandMode
+    submissions: list[FileSubmission]
+    end_choices: Callable[[], None] = lambda: None
+
+
 def plan_submissions(
     client: Client,
     files: Sequence[Path],
@@ -53,7 +57,7 @@ def plan_submissions(
     *,
     upload_local: bool,
     dry_run: bool,
-) -> tuple[CommandMode, list[FileSubmission]]:
+) -> SubmissionPlan:
     """Ask the server about its mode and the files, and say on standard error which of them stay local.
 
     Raises:
@@ -69,21 +73,74 @@ def plan_submissions(
     if "documents_only" in shared and not mode.is_local and not dry_run:
         _note_non_documents(files)
     hashes = [_sha256(path) for path in files]
-    has_tag = has_local_only_tag(fields.get("tags", ()))
-    if (has_tag or mode.is_local_by_choice) and not dry_run and is_users_installation(settings):
-        add_local_files(hashes)
-    if has_tag:
-        return mode, [FileSubmission(path, shared) for path in files]
-    known = find_known_files(client, sorted(set(hashes)), user_id=fields.get("user_id"), dry_run=dry_run)
+    spelling = Spelling()
+    named = [File(sha256, spelling.paths_of(str(path)), True) for path, sha256 in zip(files, hashes, strict=True)]
+    home = HomeLog()
+    places = Places(home, dry_run=dry_run)
+    is_own = is_users_installation(settings)
+    choices = Choices(ServerChoices(client, fields.get("user_id")), home, is_own=is_own, dry_run=dry_run)
+    if has_local_only_tag(fields.get("tags", ())):
+        if not dry_run:
+            places.make([], named)
+            choices.list_contents(hashes)
+            is_lost = home.has_failed_to_write
+            _note(
+                notes.describe_reach(is_own=True, has_output_folder=False)
+                if is_lost
+                else notes.describe_made(places.made)
+            )
+        return SubmissionPlan(mode, [FileSubmission(path, shared) for path in files])
+    known = choices.find(named)
+    _tag_placed(named, places, choices, known, shared)
+    untagged = [file for file in named if file.content not in known.tagged]
     if mode.is_local_by_choice and not dry_run:
-        # A repeated --document-id gets no new job, which would have recorded the choice.
-        record_choices(client, sorted(set(hashes) - known.kept_local), fields.get("user_id"))
+        _choose(untagged, mode, choices)
+        if given is Mode.LOCAL and untagged and (home.has_failed_to_write or not is_own):
+            _note(notes.describe_reach(is_own=is_own, has_output_folder=False))
+    elif not mode.uploads_local:
+        choices.share([file for file in untagged if file.content in known.kept_local])
     submissions = _with_own_fields(zip(files, hashes, strict=True), shared, mode, known)
     billable = [(one.path, sha256) for one, sha256 in zip(submissions, hashes, strict=True) if not one.stays_local]
     if billable and not mode.is_local and uses_server_of_data_dir(settings):
         price = partial(_price, client, billable, shared)
         keep_to_own_budget(client, settings, price, partial(click.echo, err=True), dry_run=dry_run)
-    return mode, submissions
+    if mode.uploads_local and not status["simulator"]:
+        return SubmissionPlan(mode, submissions, partial(choices.end, untagged))
+    return SubmissionPlan(mode, submissions)
+
+
+def _tag_placed(
+    files: Sequence[File], places: Places, choices: Choices, known: KnownFiles, fields: Mapping[str, Any]
+) -> None:
+    """Add the files to which a place gives the tag to those that are `known` to have it."""
+    contents = {file.content for file in places.find(files)} - known.tagged.keys()
+    for note in notes.describe_changes(places):
+        _note(note)
+    if not contents:
+        return
+    from parsegate.cli.parse.pricing.quote import check_fields, is_routed
+
+    routed = () if is_routed(check_fields(choices.server.client, fields)) else None
+    contents -= find_public_copies(contents, choices.server, (), routed)
+    known.tagged.update({content: [] for content in contents})
+    choices.list_contents(contents)
+
+
+def _choose(files: Sequence[File], mode: CommandMode, choices: Choices) -> None:
+    """Record the choice on the server too, because a repeated ``--document-id`` gets no new job that would."""
+    choices.choose(files, with_paths=mode.given is Mode.LOCAL)
+    contents = {file.content for file in files}
+    choices.tell_server(contents if mode.is_own_choice else contents - choices.chosen.keys())
+    if mode.given is Mode.LOCAL and choices.server.unsent_job_ids:
+        from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
+
+        cancel_uploads(choices.server.client, choices.server.unsent_job_ids, _note)
+
+
+def _note(text: str) -> None:
+    from parsegate.cli.tables import printable
+
+    click.echo(printable(text), err=True)
 
 
 def _price(
@@ -111,11 +168,10 @@ def _price(
 
 def _note_non_documents(files: Sequence[Path]) -> None:
     from parsegate.cli.parse.inputs.finder import Input
-    from parsegate.cli.tables import printable
 
     for name in map(str, files):
         if Input(name, name, name, name).is_non_document():
-            click.echo(printable(f"{name}: {NON_DOCUMENT_WARNING}"), err=True)
+            _note(f"{name}: {NON_DOCUMENT_WARNING}")
 
 
 def _with_own_fields(
@@ -135,7 +191,7 @@ def _with_own_fields(
         number = pluralize(tagged, "file")
         click.echo(f"Not sent to LlamaParse, because of an earlier tag local-only: {number}.", err=True)
     if (kept := restrictions[Restriction.CHOICE]) and not mode.is_local_by_choice:
-        click.echo(describe_kept(kept), err=True)
+        _note(notes.describe_kept(kept))
     return submissions
 
 

@@ -24,12 +24,14 @@ from parsegate.cli.compare.page import check_writable, compare_page, write_repor
 from parsegate.cli.compare.provider import PageJobs
 from parsegate.cli.compare.survey import Survey
 from parsegate.cli.connection import has_server
+from parsegate.cli.local_memory import notes
 from parsegate.cli.local_mode import fields_for_inputs
 from parsegate.cli.output import print_location_warnings
 from parsegate.cli.parse.inputs.finder import OTHER_TYPE, PRIVATE_KEY, Finder, Input
 from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.jobs.interruption import stopping_like_ctrl_c
-from parsegate.cli.parse.kept_local.local_only import describe_deletion, find_known_inputs
+from parsegate.cli.parse.kept_local.local_only import describe_deletion
+from parsegate.cli.parse.kept_local.run_memory import RunMemory
 from parsegate.cli.parse.plan.planner import Plan, read_input
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.pricing.quote import (
@@ -181,6 +183,7 @@ class _Steps:
     dry_run: bool
     inputs: Sequence[Input] = ()
     skipped: dict[str, str] = field(default_factory=dict)
+    finder: Finder = field(init=False)
     jobs: PageJobs = field(init=False)
 
     def find(self, paths: Sequence[str], exclude: Sequence[str], output: Path | None) -> set[str]:
@@ -196,6 +199,7 @@ class _Steps:
         if not inputs:
             raise RequestRejected("Found no documents to compare. Hidden files and earlier results are skipped.")
         self.inputs = inputs
+        self.finder = finder
         return finder.excluded
 
     def plan(self, server: Server, _: EarlierJobs) -> Plan:
@@ -209,19 +213,29 @@ class _Steps:
         return self.jobs.plan(self.inputs)
 
     def _without_local_files(self, inputs: Sequence[Input], server: Server) -> list[Input]:
-        """Leave out the files whose content has the tag on the server, or for which local mode was chosen."""
+        """Leave out the files that have the tag or are in one of its places, or for which local mode was chosen."""
         contents = {}
         for item in inputs:
             with contextlib.suppress(FileFailed):  # `read` reports it.
                 contents[item] = read_input(item).content
-        known = find_known_inputs(server, contents, dry_run=self.dry_run)
-        local = [item for item, content in contents.items() if known.restriction_of(content)]
+        memory = RunMemory(self.finder, inputs, contents, None, dry_run=self.dry_run)
+        placed = memory.find_placed()
+        for note in notes.describe_changes(memory.places):
+            self.console.note(note)
+        choices = memory.open_choices(server, user_id=None)
+        files = [memory.files[item] for item in contents]
+        known = choices.find(files)
+        choices.share([file for file in files if file.content in known.kept_local])
+        places = {contents[item]: placed[item] for item in placed if item in contents}
+        local = [item for item, content in contents.items() if content in places or known.restriction_of(content)]
         for item in local:
-            reason = "Local mode was chosen for it."
-            advice = "buy it with 'parsegate parse --upload-local'"
+            steps = [notes.advise_removal(places[contents[item]])] if contents[item] in places else []
             if job_ids := known.tagged.get(contents[item]):
-                reason = "It is local-only."
-                advice = f"{describe_deletion(job_ids, server)}, and {advice}"
+                steps.append(describe_deletion(job_ids, server))
+            reason = "It is local-only." if steps else "Local mode was chosen for it."
+            advice = "buy it with 'parsegate parse --upload-local'"
+            if steps:
+                advice = f"{', '.join(steps)}, and {advice}"
             self.skipped[item.shown] = reason
             self.console.note(f"skipped   {item.shown}: {reason} To lift that, {advice}.")
         if len(local) == len(inputs):

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 import click
 
 from domain.errors import RequestRejected
 from domain.job.local_only import has_local_only_tag
+from domain.job.states import Provenance
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice
+from parsegate.cli.local_memory import notes
 from parsegate.cli.local_mode import fields_for_inputs, upload_local_option
 from parsegate.cli.output import print_location_warnings
 from parsegate.cli.parse.decisions.actions import Action
@@ -24,8 +26,9 @@ from parsegate.cli.parse.inputs.finder import Finder, Input
 from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.jobs.interruption import stopping_like_ctrl_c
 from parsegate.cli.parse.jobs.job_requests import Jobs
-from parsegate.cli.parse.kept_local.local_inputs import find_local_inputs
+from parsegate.cli.parse.kept_local.local_inputs import KeptLocal
 from parsegate.cli.parse.kept_local.local_only import LocalOnly
+from parsegate.cli.parse.kept_local.run_memory import RunMemory
 from parsegate.cli.parse.plan.planner import Plan, Planner, Version, read_inputs
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.pricing.quote import check_fields, is_routed, price_plan, quote_lines
@@ -102,10 +105,12 @@ def parse(
     command again to resume, or to parse only what has changed. If no server is configured or running, one runs until
     the command ends. The exit status is 1 if a document failed, lacks pages or is waiting for budget or credits.
 
-    A choice of local mode is remembered: later runs upload those files only with --upload-local or --mode real. With
-    --tag local-only, no run uploads them. Ctrl-C cancels the jobs that are not sent yet.
+    A file that you parse with --mode local stays local, also when you edit it, until you parse it with --upload-local
+    or --mode real. A folder that you parse with --tag local-only stays local, with whatever is saved there later, and
+    no flag lifts that.
 
-    Without -o, one document's result goes to standard output and everything else to standard error.
+    Ctrl-C cancels the jobs that are not sent yet. Without -o, one document's result goes to standard output and
+    everything else to standard error.
 
     Example: parsegate parse contracts -o parsed
     """
@@ -131,9 +136,7 @@ def parse(
             keys_to_tag = finder.key_inputs if adds_tag else []
             folders = NamedFolders(finder, inputs, manifest)
             prune = (prune or force_prune) and check_can_prune(finder, report)
-            if not inputs and not keys_to_tag and not manifest.may_have_unfinished_jobs():
-                raise RequestRejected(NO_INPUTS)
-            if report.is_printed:
+            if report.is_printed and inputs:
                 check_single(len(inputs), "documents")
             check_document_id(fields, len(inputs))
             documents = [item for item in inputs if item not in folders.emptied]
@@ -141,13 +144,19 @@ def parse(
                 versions = read_inputs(documents, report)
             prune = prune and check_inputs_were_read([item for item in documents if item not in versions], report)
             contents = {item: version.content for item, version in versions.items()}
+            memory = RunMemory(finder, inputs, contents, None if report.is_printed else manifest, dry_run=dry_run)
+            if adds_tag:
+                memory.make_places(exclude)
+            if not inputs and not keys_to_tag and not manifest.may_have_unfinished_jobs():
+                _end_without_inputs(memory, report)
             drive = Comparison(finder, folders, documents, contents, manifest)
-            local_only = LocalOnly(versions, manifest, drive, fields, report, dry_run=dry_run)
+            local_only = LocalOnly(versions, manifest, drive, memory, fields, report, dry_run=dry_run)
             local_only.read_record(inputs)
             local_only.add_left_out(keys_to_tag)
             if as_json:
                 manifest.changes.start_recording()
-            steps = _Steps(drive, versions, local_only, manifest, report, fields, formats, retry_failed, dry_run)
+            kept = KeptLocal(manifest, drive, versions, memory, local_only, report, dry_run)
+            steps = _Steps(drive, versions, kept, manifest, report, fields, formats, retry_failed, dry_run)
             with plan_run(
                 steps.plan,
                 settings,
@@ -161,11 +170,9 @@ def parse(
                 has_output_folder=output is not None,
             ) as run:
                 if not inputs:  # The jobs of the files that are left out or gone had to be tagged or withdrawn first.
-                    raise RequestRejected(NO_INPUTS)
+                    _end_without_inputs(memory, report)
                 steps.show_price(run)
-                if not dry_run:
-                    run.start_work()
-                    steps.carry_out(run)
+                steps.carry_out(run)
                 leftovers = steps.clean_up(run, prune=prune, is_forced=force_prune)
                 if as_json:
                     steps.print_json(run, leftovers)
@@ -187,13 +194,31 @@ def _check_output(output: str | None, flags: Mapping[str, bool]) -> None:
             raise click.UsageError(f"{flag} needs an output folder. Add -o DIR.")
 
 
+def _end_without_inputs(memory: RunMemory, report: Report) -> NoReturn:
+    """A folder can be tagged while it is empty. Any other run without documents is refused."""
+    if not any(place.is_folder for place in memory.places.made) or not report.is_success:
+        raise RequestRejected(NO_INPUTS)
+    report.note("Found no documents yet.")
+    _note_places(memory, report)
+    raise click.exceptions.Exit(0)
+
+
+def _note_places(memory: RunMemory, report: Report) -> None:
+    if not memory.places.made:
+        return
+    if memory.home.has_failed_to_write:
+        report.note(notes.describe_reach(is_own=True, has_output_folder=memory.has_output_folder))
+    if memory.has_output_folder or not memory.home.has_failed_to_write:
+        report.note(notes.describe_made(memory.places.made))
+
+
 @dataclass
 class _Steps:
-    """The steps of one run, in order. `plan` adds the mode to `fields`, and sets `sample` and `guessed`."""
+    """The steps of one run, in order. `plan` adds the mode to `fields`, and sets `sample`."""
 
     drive: Comparison
     versions: Mapping[Input, Version]
-    local_only: LocalOnly
+    kept: KeptLocal
     manifest: Manifest
     report: Report
     fields: Mapping[str, Any]
@@ -201,24 +226,13 @@ class _Steps:
     retry_all: bool
     dry_run: bool
     sample: Mapping[str, Any] = field(default_factory=dict)
-    guessed: Collection[Input] = ()
 
     def plan(self, server: Server, earlier: EarlierJobs) -> Plan:
         """Find the inputs that stay local, and decide for every input."""
         self.fields = {**self.fields, **server.mode.fields}
-        self.local_only.protect_earlier_jobs(server)
+        self.kept.local_only.protect_earlier_jobs(server)
         self.sample = check_fields(server.client, self.fields)
-        local = find_local_inputs(
-            server,
-            self.manifest,
-            self.drive,
-            self.versions,
-            self.local_only,
-            self.report,
-            self.fields.get("user_id"),
-            dry_run=self.dry_run,
-        )
-        self.guessed = local.guessed
+        local = self.kept.find(server, earlier, self.fields.get("user_id"), is_routed=is_routed(self.sample))
         # This comes after the search for tags, so that an expired document still keeps its file local.
         if self.drive.inputs and not self.dry_run:
             server.host.begin_cleanup()
@@ -260,12 +274,16 @@ class _Steps:
 
     def carry_out(self, run: PlannedRun) -> None:
         """Get and write the results, and show the cost. A paid result stays until its successor is written."""
+        if self.dry_run:
+            return
+        run.start_work()
         for task, decision in run.plan.decisions.items():
             recorded = self.manifest.by_name(task.entry.name)
             may_replace = decision.action in {Action.SUBMIT, Action.COPY}
             if recorded is not None and (may_replace or recorded.job_id != task.entry.job_id):
                 set_aside(self.manifest, recorded)
         cost = run.carry_out(self._jobs(run.server), self.report)
+        self.kept.end_choices(run.server)
         rate = read_rate(self.sample)
         self.report.summary(rate.usd_per_credit, is_server_temporary=run.server.host.is_temporary, cost=cost)
 
@@ -295,17 +313,20 @@ class _Steps:
         server = run.server
         chosen = (task for task in run.plan.decisions if task.is_kept_local and not task.is_guessed)
         planned = sum(not task.is_non_document for task in chosen)
-        self.report.note_kept_local(is_local_run=server.mode.is_local, planned=planned if self.dry_run else 0)
+        self.kept.summarize(server, planned if self.dry_run else 0)
         note_guessed_files(list(filter(self._can_be_bought, self.drive.inputs)), self.report, dry_run=self.dry_run)
-        if not self.dry_run or not self.local_only.has_tag:
-            self.local_only.summarize(server)
+        if not self.dry_run or not self.kept.local_only.has_tag:
+            self.kept.local_only.summarize(server)
+        _note_places(self.kept.memory, self.report)
         if self.report.is_printed:
             print_result(self.drive.inputs[0], self.formats[0], self.manifest, self.report)
 
     def _can_be_bought(self, item: Input) -> bool:
-        """Whether nothing but a guess keeps an input from the provider."""
-        entry = self.manifest.by_source(item.source) if item in self.guessed else None
-        return entry is not None and not entry.has_local_kind and entry.origin == Origin.LOCAL_PARSER
+        """Whether nothing but a guess keeps an input from the provider. Routing may keep all of its pages anyway."""
+        entry = self.manifest.by_source(item.source) if item in self.kept.guessed else None
+        if entry is None or entry.has_local_kind or entry.provenance is Provenance.ROUTED:
+            return False
+        return entry.origin == Origin.LOCAL_PARSER
 
     def _jobs(self, server: Server) -> Jobs:
         writer = Writer(self.manifest, server.client, self.formats, with_files=not self.report.is_printed)

@@ -1,12 +1,13 @@
 """Draws reorganizations of a drive, with runs that are killed or lack budget, and checks these invariants:
 
-1. No version of a file that was local or tagged is uploaded, under any name.
+1. No version of a file that was local, tagged or saved in the tagged folder is uploaded, under any name.
 2. No content is bought twice as the same type of file.
 3. After a last run with budget, the guide's index holds each current file's text exactly once, and nothing else that
    the run did not name. The output folder then hides no earlier result.
 
 The manual names two limits, which the steps respect: a file never moves to a path that another one has had, and a
-protected file that was once both moved and edited keeps its name from then on.
+protected file that was once both moved and edited keeps its name from then on. Only an output folder knows that a file
+has moved, so a run into the old one comes before each change to a new one.
 """
 
 import os
@@ -19,6 +20,8 @@ from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import pytest
+
 from tests.integration.folders.drives import edit, write
 from tests.integration.folders.history import History, require, start_spending
 from tests.integration.folders.outputs import names
@@ -30,13 +33,14 @@ SHARED_NAMES = ["index", "notes"]
 
 @dataclass
 class File:
-    """`was_moved` and `was_edited` count from the last run that ended."""
+    """`was_moved` and `was_edited` count from the last run that ended. The home directory knows `listed_path`."""
 
     path: Path
     is_protected: bool = False
     was_moved: bool = False
     was_edited: bool = False
     keeps_name: bool = False
+    listed_path: Path | None = None
 
 
 def words_of(text):
@@ -46,8 +50,11 @@ def words_of(text):
 class Drive:
     """Takes steps in the current directory. The paths of files are within `root`."""
 
-    def __init__(self, site, seed):
+    def __init__(self, site, seed, patch):
         self.site = site
+        self.output = "out"
+        self.private = Path("private")
+        self._patch = patch
         self.lots = random.Random(seed)
         self.log = []
         self.root = Path("drive")
@@ -60,15 +67,17 @@ class Drive:
         self._jobs_before = len(site.provider_jobs())
 
     def act(self, runs):
-        for protection in self.lots.sample([("--mode", "local"), ("--tag", "local-only")], self.lots.randint(1, 2)):
-            for _ in range(2):
-                self.add(is_protected=True)
-            self._parse(*protection)
+        self.change_home()
+        for protect in self.lots.sample([self._choose_local_mode, self._tag_files], self.lots.randint(1, 2)):
+            protect([self.add(is_protected=True) for _ in range(2)])
+        self.add_to_private()
+        self.site.run("parse", str(self.root / self.private), "-o", "elsewhere", "--tag", "local-only")
         for _ in range(4):
             self.add()
         self._parse()
         steps = [self.add, self.edit, self.move, self.move, self.move_and_edit, self.move_and_edit, self.delete]
-        steps += [self.rename_folder, self.rename_root]
+        steps += [self.rename_folder, self.rename_root, self.add_to_private, self.add_to_private, self.rename_private]
+        steps += [self.change_output, self.change_home]
         for _ in range(runs):
             for step in self.lots.choices(steps, k=self.lots.randint(1, 4)):
                 step()
@@ -76,13 +85,56 @@ class Drive:
         self.site.finish_jobs()
         self._check_index(self._parse("--prune"))
 
-    def add(self, is_protected=False):
-        file = File(self._new_path(self._a_name()), is_protected)
+    def _choose_local_mode(self, files):
+        self._parse("--mode", "local")
+        for file in files if self.site.is_own_server else ():
+            file.listed_path = self.root / file.path
+
+    def _tag_files(self, files):
+        self._parse("--tag", "local-only", pattern="**/*.*")
+        for file in files:
+            file.listed_path = self.root / file.path
+
+    def add(self, is_protected=False, folder=None):
+        path = self._new_path(self._a_name()) if folder is None else folder / f"file{next(self._numbers)}.txt"
+        file = File(path, is_protected)
         self.log.append(f"add {file}")
         write(self.root / file.path)
         self.files.append(file)
         if is_protected:
             self._secrets.update(words_of((self.root / file.path).read_text()))
+        return file
+
+    def add_to_private(self):
+        self.add(is_protected=True, folder=self.private)
+
+    def rename_private(self):
+        """The place follows its folder, because that has an unchanged file."""
+        self.add_to_private()
+        self._parse()
+        renamed = Path(f"private{next(self._numbers)}")
+        self._rename(self.private, renamed)
+        self.private = renamed
+        self.add_to_private()
+        self._parse()
+
+    def change_output(self):
+        """Meanwhile, files change where the home directory knows them."""
+        self._parse()
+        for file in self.files:
+            if file.listed_path == self.root / file.path or file.path.parent == self.private:
+                self.edit(file)
+        self.add_to_private()
+        self.output = f"out{next(self._numbers)}"
+        self.log.append(f"change the output folder to {self.output}")
+        self.index.clear()
+        self._parse()
+
+    def change_home(self):
+        self.log.append("change the home directory")
+        self._patch.setenv("XDG_STATE_HOME", os.path.abspath(f"home{next(self._numbers)}"))
+        for file in self.files:
+            file.listed_path = None
 
     def edit(self, file=None):
         file = file or self.lots.choice(self.files)
@@ -113,7 +165,11 @@ class Drive:
             self._perhaps_remove_folder(file.path)
 
     def rename_folder(self):
-        old, new = self.lots.choice(self.files).path.parent, Path(self._new_folder())
+        old = self.lots.choice(self.files).path.parent
+        if old != self.private:
+            self._rename(old, Path(self._new_folder()))
+
+    def _rename(self, old, new):
         self.log.append(f"rename {old} to {new}")
         (self.root / old).rename(self.root / new)
         for file in self.files:
@@ -138,9 +194,9 @@ class Drive:
         else:
             self._parse(*flags, *["--dry-run"] * (kind == "dry"))
 
-    def _parse(self, *flags, kill_at=None):
+    def _parse(self, *flags, kill_at=None, pattern=""):
         self.log.append(f"parse {self.root} {' '.join(flags)}, kill_at={kill_at}")
-        outcome = self.site.run("parse", str(self.root), "-o", "out", "--json", *flags, kill_at=kill_at)
+        outcome = self.site.run("parse", str(self.root / pattern), "-o", self.output, "--json", *flags, kill_at=kill_at)
         self.log += [f"    # {line}" for line in outcome.output.splitlines() if not line.startswith("{")]
         is_dry_run = "--dry-run" in flags
         for file in self.files:
@@ -173,11 +229,11 @@ class Drive:
     def _check_index(self, outcome):
         named = {path for line in outcome.lines if line["status"] == "stale" for path in line["outputs"]}
         for folder in re.findall(r"results? of (.+), which is missing", outcome.output):
-            named |= {f"{name}.md" for source, name in names("out").items() if source.is_relative_to(folder)}
+            named |= {f"{name}.md" for source, name in names(self.output).items() if source.is_relative_to(folder)}
         indexed = Counter(words_of(text) for path, text in self.index.items() if path not in named)
         current = Counter(words_of((self.root / file.path).read_text()) for file in self.files)
         require(3, indexed == current, f"the index lacks {current - indexed}, and has {indexed - current} too many")
-        hidden = list(Path("out/.parsegate/kept").rglob("*.md"))
+        hidden = list(Path(self.output, ".parsegate/kept").rglob("*.md"))
         require(3, named or not hidden, f"{hidden} were left behind")
 
     def _a_name(self):
@@ -196,16 +252,16 @@ class Drive:
 
     def _perhaps_remove_folder(self, path):
         folder = self.root / path.parent
-        if not os.listdir(folder) and self.lots.random() < 0.7:
+        if path.parent != self.private and not os.listdir(folder) and self.lots.random() < 0.7:
             folder.rmdir()
 
 
 def run_reorganizations(site, seed, runs):
     """Raise `Broken`, with the steps so far as a note, if an invariant does not hold."""
-    with TemporaryDirectory(prefix="parsegate-drive-") as folder, chdir(folder):
+    with TemporaryDirectory(prefix="parsegate-drive-") as folder, chdir(folder), pytest.MonkeyPatch.context() as patch:
         start_spending(site)
         History(site, is_own_server=seed % 2 == 1)
-        drive = Drive(site, seed)
+        drive = Drive(site, seed, patch)
         try:
             drive.act(runs)
         except Exception as error:

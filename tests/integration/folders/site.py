@@ -318,7 +318,7 @@ class Site:
             is_poll = path == "/v1/documents" and "document_id" not in params and "q" not in params
             if is_poll or path == "/v1/documents/running":
                 self.finish_jobs()
-            if path in {"/v1/local-only", "/v1/local-choices"}:
+            if path in {"/v1/local-only", "/v1/local-choices", "/v1/local-choices/end"}:
                 write()
 
         for name in ("replace", "unlink", "link"):

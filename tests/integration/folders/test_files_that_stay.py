@@ -9,7 +9,7 @@ import pytest
 
 from domain.errors import RequestRejected
 from models.admin.tokens import TokenScope, create_token
-from parsegate.cli import local_mode
+from parsegate.cli.local_memory import server_choices
 from parsegate.cli.parse.server import interface
 from tests.support.samples.mixed_pdfs import mixed_pdf
 
@@ -60,7 +60,7 @@ def test_a_server_is_not_sent_an_excluded_file_to_quote(history, site):
         pytest.param(["in/hr", "in"], "in/hr", marks=pytest.mark.slow),
     ],
 )
-def test_an_edited_file_stays_local_after_its_project_has_moved(history, site, move, earlier, later):
+def test_a_tagged_folder_stays_local_after_its_project_has_moved(history, site, move, earlier, later):
     write("old/in/hr/a.pdf", "old/in/public/a.pdf")
     assert uploads(site, "parse", f"old/{earlier[0]}", "-o", "old/out", *TAG) == []
     for folder in earlier[1:]:
@@ -69,10 +69,20 @@ def test_an_edited_file_stays_local_after_its_project_has_moved(history, site, m
     move("old", "new")
     write("new/in/hr/a.pdf", "new/in/hr/b.pdf")
     shutil.rmtree("new/in/public")
-    command = ("parse", f"new/{later}", "-o", "new/out")
+    assert uploads(site, "parse", f"new/{later}", "-o", "new/out", "--upload-local") == []
+
+
+@pytest.mark.parametrize("move", [shutil.move, shutil.copytree], ids=["renamed", "copied"])
+def test_a_tagged_file_stays_local_after_an_edit_and_a_move_of_its_project(history, site, move):
+    write("old/in/hr/a.pdf")
+    assert uploads(site, "parse", "old/in/hr/a.pdf", "-o", "old/out", *TAG) == []
+
+    move("old", "new")
+    write("new/in/hr/a.pdf", "new/in/hr/b.pdf")
+    command = ("parse", "new/in/hr", "-o", "new/out", "--upload-local")
     bought = uploads(site, *command)
     assert bought == ([] if move is shutil.move else ["b.pdf"])  # If a.pdf is gone, b.pdf may be that file.
-    assert bought + uploads(site, *command, "--upload-local") == ["b.pdf"]
+    assert bought + uploads(site, *command, "new/in/hr/a.pdf", "new/in/hr/b.pdf") == ["b.pdf"]
 
 
 @pytest.mark.slow
@@ -84,7 +94,7 @@ def test_a_file_of_the_same_name_in_another_folder_is_not_local_only(history, si
 
 
 def test_every_file_is_looked_up_although_one_request_takes_only_some(history, site, monkeypatch):
-    monkeypatch.setattr(local_mode, "MAX_LOOKUP_VALUES", 2)
+    monkeypatch.setattr(server_choices, "MAX_LOOKUP_VALUES", 2)
     write(*(f"in/{number}.pdf" for number in range(5)))
     site.run("parse", "in", "-o", "out", *TAG)
     assert uploads(site, "parse", "in", "-o", "other") == []

@@ -4,14 +4,18 @@ import os
 import shlex
 import shutil
 from pathlib import Path
+from uuid import uuid4
 
 import pytest
 
 from domain.errors import RequestRejected
 from tests.integration.folders.drives import edit, move, write
+from tests.support.samples.mixed_pdfs import mixed_pdf
 
 LOCAL = ("--mode", "local")
 TAG = ("--tag", "local-only")
+EVERY_FILE = "drive/**/*.txt"
+"""With the tag, this makes no place of the folder."""
 both_protections = pytest.mark.parametrize("protection", [LOCAL, TAG], ids=["mode", "tag"])
 
 
@@ -35,7 +39,7 @@ def drive(uploads):
 
     def prepare(protection=LOCAL):
         write("drive/hr/pay.txt")
-        assert uploads("drive", *protection) == []
+        assert uploads(EVERY_FILE if protection == TAG else "drive", *protection) == []
         write("drive/sales/offer.txt")
         assert uploads("drive") == ["offer.txt"]
 
@@ -125,17 +129,6 @@ def test_the_advised_command_does_not_give_a_namesake_the_gone_files_tag(uploads
     assert uploads("drive/sales/pay.txt", "--upload-local") == ["pay.txt"]
 
 
-def test_a_file_that_routing_parses_for_free_is_not_offered_again_after_its_purchase(uploads, drive):
-    drive()
-    move_and_edit()
-    uploads("drive", "--routing", "auto")
-    [command] = (line for line in uploads.outcome.output.splitlines() if line.startswith("  parsegate "))
-    assert uploads(*shlex.split(command)[2:]) == []
-
-    assert uploads("drive", "--routing", "auto") == []
-    assert "  parsegate " not in uploads.outcome.output
-
-
 @both_protections
 def test_new_files_are_bought_if_the_local_one_has_only_moved(uploads, drive, protection):
     drive(protection)
@@ -189,7 +182,7 @@ def test_a_guess_passes_only_to_a_namesake_and_only_in_the_run_in_which_its_file
 def test_a_copy_that_stays_does_not_hide_that_its_original_was_moved_and_edited(uploads):
     write("drive/hr/pay.txt")
     shutil.copy("drive/hr/pay.txt", "drive/backup.txt")
-    uploads("drive", *TAG)
+    uploads(EVERY_FILE, *TAG)
     move_and_edit(target="drive/people/pay.txt")
     write("drive/new.txt")
 
@@ -267,7 +260,45 @@ def test_a_local_run_does_not_turn_a_tag_into_a_choice(uploads, drive):
     uploads("drive", *LOCAL)
 
     assert uploads("drive", "--mode", "real") == []
-    assert uploads("drive", "--upload-local") == ["wages.txt"]
+    assert uploads("drive", "--upload-local") == []
+    assert uploads("drive/people/wages.txt", "--upload-local") == ["wages.txt"]
+
+
+@both_protections
+def test_the_flag_on_a_folder_lifts_the_guess_only_for_a_choice(uploads, drive, protection):
+    drive(protection)
+    move_and_edit()
+
+    assert uploads("drive", "--upload-local") == ["wages.txt"] * (protection == LOCAL)
+
+    move_and_edit("drive/people/wages.txt", "drive/staff/wages.txt")
+    assert uploads("drive", "--upload-local") == ["wages.txt"] * (protection == LOCAL)
+
+
+def test_the_advised_command_leaves_out_what_routing_keeps_anyway(uploads, drive):
+    drive()
+    os.remove("drive/hr/pay.txt")
+    write("drive/easy.txt")
+    Path("drive/hard.pdf").write_bytes(mixed_pdf("pT", uuid4().hex))
+    assert uploads("drive", "--routing", "auto") == []
+
+    [command] = (line for line in uploads.outcome.output.splitlines() if line.startswith("  parsegate "))
+    assert "easy.txt" not in command
+    assert uploads(*shlex.split(command)[2:]) == ["hard.pdf"]
+    assert uploads("drive", "--routing", "auto") == []
+    assert "  parsegate " not in uploads.outcome.output
+
+
+def test_the_advised_command_is_short_for_many_files(uploads, drive):
+    drive()
+    os.remove("drive/hr/pay.txt")
+    write(*(f"drive/a-rather-long-folder-name/{number}.txt" for number in range(12)))
+    uploads("drive")
+
+    [command] = (line for line in uploads.outcome.output.splitlines() if line.startswith("  parsegate "))
+    assert len(command) < 220
+    assert "Add the other 8" in uploads.outcome.output
+    assert len(uploads(*shlex.split(command)[2:])) == 4
 
 
 def test_a_choice_that_follows_its_root_is_still_lifted_by_mode_real_and_ends(uploads, drive):

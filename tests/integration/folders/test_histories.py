@@ -110,7 +110,7 @@ def renumber_after_deletion(history):
 
 
 def edit_and_copy_a_tagged_file(history):
-    history.parse(Request(has_tag=True))
+    history.parse(Request(path="in/b.pdf", has_tag=True))
     history.write("in/b.pdf")
     history.copy("in/b.pdf", "in/a copy.pdf")
     history.parse()

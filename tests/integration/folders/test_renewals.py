@@ -8,11 +8,10 @@ from uuid import uuid4
 
 import pytest
 
-from domain.job.known_files import KnownFiles
 from domain.job.local_version import LAST_CHANGED, LOCAL_VERSION, FileGroup
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from models.tables import Job
-from parsegate.cli.parse.kept_local import local_only
+from parsegate.cli.local_memory.server_choices import ServerChoices
 from parsegate.cli.parse.server.interface import Server
 from parsegate.cli.parse.server.own_server import OwnServer
 from parsegate_client import Client, ConnectionFailed
@@ -367,6 +366,6 @@ def test_a_paid_run_does_not_rewrite_a_current_local_result_that_the_server_has_
     store_as_version(LAST_CHANGED[FileGroup.PDF_OR_IMAGE])
     site.delete(site.jobs())
     # On another machine, only the output folder knows the choice.
-    monkeypatch.setattr(local_only, "find_known_files", lambda *_, **__: KnownFiles())
+    monkeypatch.setattr(ServerChoices, "_search", lambda *_: ())
 
     assert ("1 unchanged." in site.run(*PARSE).output, site.jobs()) == (True, [])

@@ -1,5 +1,6 @@
 import pytest
 
+from parsegate.cli import local_mode
 from tests.integration.local_mode.installation import running_installation
 
 
@@ -20,4 +21,23 @@ def site(installation, tmp_path, monkeypatch):
 @pytest.fixture(params=["own server", "running server"])
 def any_site(site, request):
     site.is_own_server = request.param == "own server"
+    return site
+
+
+@pytest.fixture
+def use_home(tmp_path, monkeypatch):
+    """Gives the commands a home directory. Call it with a name to switch to another."""
+
+    def use(name):
+        monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / name))
+
+    use("state")
+    return use
+
+
+@pytest.fixture
+def own_site(site, use_home, monkeypatch):
+    """The server runs on the commands' data directory."""
+    site.is_own_server = True
+    monkeypatch.setattr(local_mode, "uses_server_of_data_dir", lambda _: True)
     return site

@@ -1,15 +1,16 @@
-"""The list in the home directory carries choices and tags from one data directory to the others."""
+"""The log in the home directory carries choices and tags from one data directory to the others."""
 
 import os
 import shutil
+import time
 from pathlib import Path
 
 import pytest
 
 from models.admin.tokens import TokenScope
 from models.tables import LocalChoice
-from parsegate.cli import local_mode
-from parsegate.runtime.home_notes import add_local_files, read_local_files
+from parsegate.cli.local_memory.home import HomeLog
+from parsegate.cli.local_memory.log import Mark
 from tests.integration.local_mode.installation import (
     CREDITS,
     KEYLESS,
@@ -24,18 +25,13 @@ COMMANDS = [("parse", "in", "-o", "out"), ("parse", "in/a.pdf"), ("submit", "in/
 
 
 @pytest.fixture(autouse=True)
-def listed(site, tmp_path, monkeypatch):
-    """The path of this test's own list."""
-    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    return tmp_path / "state/parsegate/local-files"
+def listed(site, use_home, tmp_path):
+    """The path of this test's own log."""
+    return tmp_path / "state/parsegate/local.db"
 
 
-@pytest.fixture
-def own_site(site, monkeypatch):
-    """The server runs on the commands' data directory."""
-    site.is_own_server = True
-    monkeypatch.setattr(local_mode, "uses_server_of_data_dir", lambda _: True)
-    return site
+def add_local_files(contents):
+    HomeLog().save_marks(dict.fromkeys(contents, Mark(is_on=True, time_ns=time.time_ns())))
 
 
 @pytest.fixture
@@ -61,16 +57,16 @@ def test_a_choice_or_a_tag_is_listed_once_but_not_by_a_dry_run(own_site, listed,
     for _ in range(2):
         own_site.command(*command, *flags, **settings)
 
-    assert listed.read_text().split() == [content]
+    assert HomeLog().chosen_contents() == {content}
     assert listed.stat().st_mode & 0o777 == 0o600
 
 
 @pytest.mark.parametrize("command", COMMANDS, ids=str)
-def test_a_command_on_another_server_lists_nothing(site, listed, command):
+def test_a_command_on_another_server_lists_no_choice(site, command):
     write("in/a.pdf")
     site.command(*command, "--mode=local")
     site.command(*command, "--tag=local-only")
-    assert not listed.exists()
+    assert HomeLog().chosen_contents() == set()
 
 
 def test_a_tenants_choice_on_the_data_directorys_server_binds_no_other_tenant(own_site):
@@ -111,7 +107,6 @@ def test_upload_local_buys_it_once_and_then_the_paid_result_wins(any_site, chose
     assert "1 unchanged" in any_site.parse().output
     any_site.command("parse", "in", "-o", "other")
     assert is_paid("other/a.md")
-    assert read_local_files() == {chosen_elsewhere}
     any_site.assert_bought(chosen_elsewhere)
 
 
@@ -169,28 +164,44 @@ def test_a_redo_or_a_retry_leaves_a_listed_file_local(own_site, command):
     own_site.assert_nothing_was_sent()
 
 
-def test_a_list_that_cannot_be_written_stops_nothing(own_site, listed):
+def test_a_log_that_cannot_be_written_stops_nothing_and_is_reported(own_site, listed):
     write("in/a.pdf")
     listed.mkdir(parents=True)
-    own_site.parse("--mode=local")
+    assert "only runs into this output folder" in own_site.parse("--mode=local").output
     shutil.rmtree("state")
     Path("state").write_text("Not a folder.")
-    own_site.submit("in/a.pdf", "--tag=local-only")
+    assert "only this server" in own_site.command("submit", "in/a.pdf", "--tag=local-only").output
     own_site.assert_nothing_was_sent()
 
 
-def test_a_damaged_list_keeps_its_whole_lines(listed):
-    add_local_files(["a" * 64])
-    with listed.open("ab") as file:
-        file.write(b"\n\xff\xfe\nbbb")
+@pytest.mark.parametrize("command", COMMANDS, ids=str)
+def test_a_damaged_log_stops_a_command(site, listed, command):
+    write("in/a.pdf")
+    listed.parent.mkdir(parents=True)
+    listed.write_bytes(b"damaged" * 1000)
 
-    add_local_files(["c" * 64])
+    site.command(*command, status=1)
 
-    assert read_local_files() == {"a" * 64, "c" * 64}
+    site.assert_nothing_was_sent()
 
 
-def test_other_tests_have_no_list(monkeypatch):
+def test_the_list_of_version_0_15_holds_until_a_run_ends_its_choice(own_site, listed, use_home):
+    content = write("in/a.pdf")
+    listed.parent.mkdir(parents=True)
+    listed.with_name("local-files").write_bytes(b"\n\xff\xfe\nbbb\n" + content.encode())
+    assert own_site.parse("--dry-run").price == 0
+    assert HomeLog().chosen_contents() == {content}
+
+    own_site.parse("--upload-local", "--routing=auto")
+
+    assert HomeLog().chosen_contents() == set()
+    own_site.assert_nothing_was_sent()
+    own_site.command("parse", "in", "-o", "other")
+    own_site.assert_bought(content)
+
+
+def test_other_tests_have_no_log(monkeypatch):
     monkeypatch.undo()
     assert os.environ["XDG_STATE_HOME"] == os.devnull
     add_local_files(["a" * 64])
-    assert read_local_files() == set()
+    assert HomeLog().chosen_contents() == set()

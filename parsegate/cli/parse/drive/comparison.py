@@ -52,7 +52,7 @@ class Comparison:
         self._manifest = manifest
         self._by_label: dict[RememberedFiles, dict[str, list[RememberedFile]]] = {}
         recorded = manifest.inputs()
-        self._recorded = {entry.source for entry in recorded}
+        self._recorded = {entry.source: entry for entry in recorded}
         self._parsed = {entry.source: entry.content for entry in recorded if entry.is_parsed}
         self._parsed_contents = set(self._parsed.values())
         self.new = [item for item in inputs if item.source not in self._parsed]
@@ -92,6 +92,11 @@ class Comparison:
         edited = (item for item in self.contents if item.source in self._parsed and self._has_new_content(item))
         return [item for item in edited if len(self.among_inputs.with_name(item.label)) == 1]
 
+    def earlier_versions(self, inputs: Iterable[Input]) -> list[RecordedInput]:
+        """The entries of those inputs whose content has changed since."""
+        entries = ((self._recorded.get(item.source), self.contents.get(item)) for item in inputs)
+        return [entry for entry, content in entries if entry is not None and entry.content != content]
+
     def needs_name(self, item: Input) -> bool:
         """Whether an input has no entry, and takes none along."""
         return item.source not in self._recorded and item not in self.followed
@@ -126,6 +131,17 @@ class Comparison:
             self._by_label[files] = self._index_by_label(files)
         candidates = self._by_label[files].get(item.label, ())
         return [old.source for old in candidates if self._is_same_place(old, item)]
+
+    def was_copied_along(self, old_source: str, source: str) -> bool:
+        """Whether an input was copied along with the output folder, whose original is still beside `old_source`."""
+        folder = self._manifest.folder
+        to_output = os.path.relpath(folder, os.path.dirname(source))
+        old_output = os.path.normpath(os.path.join(os.path.dirname(old_source), to_output))
+        return old_output != str(folder) and os.path.isdir(os.path.join(old_output, STATE_FOLDER))
+
+    def has_parsed_below(self, folder: str) -> bool:
+        """Whether a file in a folder, given by its real path, ever had a result or a job."""
+        return any(source.startswith(f"{folder}/") for source in self._parsed)
 
     def find_stale(self) -> list[Stale]:
         """Return the entries whose file is absent from a folder that the run names, or from its former place."""
@@ -174,7 +190,7 @@ class Comparison:
             places = (self.named.paths.get(item.source, ""), item.label)
             candidates = (entry for place in places for entry in by_place.get((content, place), ()))
             for entry in candidates:
-                has_left = self.is_gone(entry.source) or self._was_copied_along(entry.source, item.source)
+                has_left = self.is_gone(entry.source) or self.was_copied_along(entry.source, item.source)
                 if has_left and entry.name not in taken:
                     followed[item] = entry.name
                     taken.add(entry.name)
@@ -195,11 +211,4 @@ class Comparison:
     def _is_same_place(self, old: RememberedFile, item: Input) -> bool:
         if item.label in old.labels and self.is_gone(old.source):
             return True
-        return not os.path.exists(os.path.dirname(old.source)) or self._was_copied_along(old.source, item.source)
-
-    def _was_copied_along(self, old_source: str, source: str) -> bool:
-        """Whether an input was copied along with the output folder, whose original is still beside `old_source`."""
-        folder = self._manifest.folder
-        to_output = os.path.relpath(folder, os.path.dirname(source))
-        old_output = os.path.normpath(os.path.join(os.path.dirname(old_source), to_output))
-        return old_output != str(folder) and os.path.isdir(os.path.join(old_output, STATE_FOLDER))
+        return not os.path.exists(os.path.dirname(old.source)) or self.was_copied_along(old.source, item.source)

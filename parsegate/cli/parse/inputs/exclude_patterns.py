@@ -119,6 +119,18 @@ def _parts_of_list(pattern: str) -> list[str]:
     return list(dict.fromkeys(filter(None, parts)))
 
 
+def is_excluded_below(patterns: Sequence[str], argument: str, working_directory: str, rest: str) -> bool:
+    """Whether a run with these patterns leaves out the file at the path `rest` within the folder `argument`."""
+    if not patterns:
+        return False
+    file = Path(rest)
+    candidates = [
+        _Candidate(os.path.join(argument, part), str(part), part != file, working_directory)
+        for part in (file, *file.parents[:-1])
+    ]
+    return any(candidate.matches(pattern) for candidate in candidates for pattern in patterns)
+
+
 def describe_excluded(paths: Collection[str]) -> str:
     """Count what ``--exclude`` left out. A folder counts once, whatever it holds."""
     kinds = Counter("folder" if os.path.isdir(path) else "file" for path in paths)
@@ -133,6 +145,7 @@ class _Candidate:
     path: str
     tail: str
     is_folder: bool
+    working_directory: str = ""
 
     def matches(self, pattern: str) -> bool:
         """Whether a pattern matches with or without regard to case. A class such as ``[!a-z]`` needs the first."""
@@ -152,7 +165,8 @@ class _Candidate:
             return True
         if "*" in wanted[0]:
             return False
-        return _matches(["**", *wanted], parts(self.path)) or _matches(wanted, parts(os.path.abspath(self.path)))
+        absolute = os.path.abspath(os.path.join(self.working_directory, self.path))
+        return _matches(["**", *wanted], parts(self.path)) or _matches(wanted, parts(absolute))
 
 
 def _matches(pattern: Sequence[str], parts: Sequence[str]) -> bool:

@@ -21,6 +21,7 @@ from urllib.parse import unquote, urlsplit
 
 from domain.config.sources import redact_url
 from parsegate.cli.formatting import pluralize
+from parsegate.cli.local_memory.files import URL_SOURCE
 from parsegate.cli.parse.inputs.document_types import has_readable_type, is_clutter
 from parsegate.cli.parse.inputs.exclude_patterns import ExcludePatterns, describe_excluded
 from parsegate.cli.parse.inputs.private_keys import is_private_key, key_warning
@@ -32,7 +33,6 @@ from parsegate_local.file_types.non_documents import detect_non_document
 from parsegate_local.pool import ParserPool
 
 STDIN: Final = "-"
-URL_SOURCE: Final = "url:"
 OTHER_TYPE: Final = "Parsegate does not parse this type of file."
 PRIVATE_KEY: Final = "It is a private key."
 MAX_NAMED_TYPES: Final = 5
@@ -91,9 +91,9 @@ class Finder:
     It never returns earlier results or the files of a data folder, which include secrets. `other_types` has the
     files that it left out because neither parser reads their type. `key_inputs` has the private keys that it left out,
     which are all but those that an argument names. `excluded` has the `Input.source` of these keys, and of each
-    file, folder and URL that ``--exclude`` left out. `folders` has the arguments that are folders, and `unreadable` the
-    paths that are missing or could not be listed, apart from dead links. `pattern_roots` has the absolute folders in
-    which patterns start, and `base` the one in which the labels do.
+    file, folder and URL that ``--exclude`` left out. `named` has the source of each argument, `folders` the arguments
+    that are folders, and `unreadable` the paths that are missing or could not be listed, apart from dead links.
+    `pattern_roots` has the absolute folders in which patterns start, and `base` the one in which the labels do.
 
     Args:
         manifest: of the output folder. Without one, standard input cannot be read.
@@ -116,6 +116,7 @@ class Finder:
         self.other_types: list[str] = []
         self.key_inputs: list[Input] = []
         self.excluded: set[str] = set()
+        self.named: set[str] = set()
         self.folders: list[str] = []
         self.unreadable: list[str] = []
         self.pattern_roots: set[str] = set()
@@ -166,11 +167,11 @@ class Finder:
         if self.excluded:
             self._note(describe_excluded(self.excluded))
         self.base = os.path.commonpath(roots) if roots else ""
-        named = set(map(source_of, arguments))
+        self.named = set(map(source_of, arguments))
         found = [Input(path, source, os.path.relpath(path, self.base), path) for source, path in files.items()]
-        found = self._without_private_keys(found, named)
+        found = self._without_private_keys(found)
         self._named_keys += [item.shown for item in others if not item.is_url and is_private_key(item.location)]
-        documents = self._without_other_types(found, named)
+        documents = self._without_other_types(found)
         if self._warns_of_patterns:
             self._exclude.warn()
         return documents + others
@@ -180,12 +181,12 @@ class Finder:
         for name in self._named_keys:
             self._note(key_warning(name))
 
-    def _without_private_keys(self, files: Sequence[Input], named: set[str]) -> list[Input]:
+    def _without_private_keys(self, files: Sequence[Input]) -> list[Input]:
         kept = []
         for item in files:
             if not is_private_key(item.location):
                 kept.append(item)
-            elif item.source in named:
+            elif item.source in self.named:
                 kept.append(item)
                 self._named_keys.append(item.shown)
             else:
@@ -194,11 +195,11 @@ class Finder:
                 self._note(f"Left out {item.shown}, which is a private key.")
         return kept
 
-    def _without_other_types(self, files: Sequence[Input], named: set[str]) -> list[Input]:
+    def _without_other_types(self, files: Sequence[Input]) -> list[Input]:
         documents = []
         with closing(ParserPool(max_children=1)) as parsers:
             for item in files:
-                if item.source in named or has_readable_type(item.location, parsers):
+                if item.source in self.named or has_readable_type(item.location, parsers):
                     documents.append(item)
                 else:
                     self.other_types.append(item.location)

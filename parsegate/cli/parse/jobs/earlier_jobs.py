@@ -64,6 +64,11 @@ class EarlierJobs:
         if not dry_run:
             self._forget_finished_requests(manifest)
 
+    def forget(self, job_ids: Collection[str]) -> None:
+        """Leave out jobs that the run has cancelled while it made its plan."""
+        self._jobs = [job for job in self._jobs if job.job_id not in job_ids]
+        self._entries = {job: entries for job, entries in self._entries.items() if job.job_id not in job_ids}
+
     def resume(self, decisions: dict[Task, Decision], jobs: Jobs) -> None:
         """Decide again for each task whose job was submitted, but never recorded."""
         submitted = {task.entry.name: task for task, decision in decisions.items() if decision.action is Action.SUBMIT}

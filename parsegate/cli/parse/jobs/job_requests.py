@@ -347,7 +347,7 @@ class Jobs:
     def _end_choice(self, written: Entry) -> None:
         if written.is_paid:
             self._manifest.local_choices.forget(written.source, written.content)
-            self._manifest.local_guesses.forget(written.source, written.content)
+            self._manifest.forget_guess(written.source, written.content)
 
     def _count_ocr_pages(self, job: Job) -> int:
         """Only the pages of PDFs and images are counted exactly, and routing never uses OCR."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
 
@@ -32,12 +32,14 @@ class _Search:
     Args:
         name: limits the search to namesakes. Without it, the search is among the new files.
         is_for_choice: the gone file had a choice of local mode, so an input that has one too needs no guess.
+        is_for_tag: the gone file had the tag, or may have been one that had.
         noticed_ns: when an earlier run noticed the absence.
         folder: limits such a later search to the gone file's folder, if that exists.
     """
 
     name: str | None
     is_for_choice: bool
+    is_for_tag: bool
     noticed_ns: int | None = None
     folder: str | None = None
 
@@ -69,13 +71,16 @@ class LocalGuesses:
         for source in self._noticed.keys() & drive.named.paths.keys():
             self._manifest.gone_files.remove(source)  # It has returned, and may go again.
         suspects: set[Input] = set()
+        tag_suspects: set[Input] = set()
         for search in set(self._searches()):
             candidates = self._never_parsed if search.name is None else self._namesakes.with_bare_name(search.name)
             unprotected = (item for item in candidates if not (search.is_for_choice and item in chosen))
-            suspects.update(filter(search.covers, unprotected))
-        guessed = [item for item in self._with_earlier_guesses(suspects) if item not in tagged]
-        for item in guessed:
-            self._record.add(item.source, item.label, drive.contents.get(item, ""))
+            found = set(filter(search.covers, unprotected))
+            suspects |= found
+            if search.is_for_tag:
+                tag_suspects |= found
+        self._add(self._manifest.tag_guesses, tag_suspects, tagged)
+        guessed = self._add(self._record, suspects, tagged)
         # This comes last, so that the run after a kill guesses again.
         for source, noticed_ns in self._progress.items():
             self._manifest.gone_files.save(source, noticed_ns)
@@ -89,15 +94,24 @@ class LocalGuesses:
     def _namesakes(self) -> Successors:
         return self._drive.among([*self._never_parsed, *self._drive.edited_with_unique_name()])
 
-    def _with_earlier_guesses(self, suspects: Collection[Input]) -> Iterable[Input]:
-        """Add the inputs that have the path of an earlier guess, and the copies of all."""
-        if not suspects and self._record.is_empty():
+    def _add(self, record: RememberedFiles, suspects: Collection[Input], tagged: Collection[Input]) -> list[Input]:
+        """Record and return the untagged suspects, the inputs that the record has, and the copies of all."""
+        if not suspects and record.is_empty():
             return []
-        contents = self._drive.contents
-        paths = self._record.paths()
-        known = {item for item in self._drive.inputs if item in suspects or item.source in paths}
-        known_contents = self._record.contents() | {contents[item] for item in known if item in contents}
-        return [item for item in self._drive.inputs if item in known or contents.get(item) in known_contents]
+        inputs, contents = self._drive.inputs, self._drive.contents
+        paths = record.paths()
+        known = {item for item in inputs if item in suspects or item.source in paths}
+        known_contents = record.contents() | {contents[item] for item in known if item in contents}
+        with_copies = (item for item in inputs if item in known or contents.get(item) in known_contents)
+        guessed = [item for item in with_copies if item not in tagged]
+        for item in guessed:
+            record.add(item.source, item.label, contents.get(item, ""))
+        return guessed
+
+    def _may_be_tagged(self, file: RememberedFile, files: RememberedFiles) -> bool:
+        if files is self._record:
+            return self._manifest.tag_guesses.has(file.source)
+        return files is self._manifest.local_only
 
     def _searches(self) -> Iterator[_Search]:
         """A run that could read nothing, as when the drive is not mounted, leaves the search to the next."""
@@ -129,6 +143,7 @@ class LocalGuesses:
         search = _Search(
             name=bare_name(file.source),
             is_for_choice=files is self._manifest.local_choices,
+            is_for_tag=self._may_be_tagged(file, files),
             noticed_ns=noticed_ns,
             folder=None if noticed_ns is None or drive.former.is_vacated(folder) else folder,
         )

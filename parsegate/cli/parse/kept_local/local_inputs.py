@@ -2,54 +2,115 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
 
+from domain.settings import Mode
+from parsegate.cli.local_memory import notes
 from parsegate.cli.parse.drive.comparison import Comparison
 from parsegate.cli.parse.inputs.finder import Input
+from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
+from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.kept_local.local_choices import LocalChoices
 from parsegate.cli.parse.kept_local.local_guesses import LocalGuesses
 from parsegate.cli.parse.kept_local.local_only import LocalOnly
+from parsegate.cli.parse.kept_local.run_memory import RunMemory
 from parsegate.cli.parse.plan.planner import LocalInputs, Version
 from parsegate.cli.parse.record.manifest import Manifest
 from parsegate.cli.parse.report.progress import Report
 from parsegate.cli.parse.server.interface import Server
 
 
-def find_local_inputs(
-    server: Server,
-    manifest: Manifest,
-    drive: Comparison,
-    versions: Mapping[Input, Version],
-    local_only: LocalOnly,
-    report: Report,
-    user_id: str | None,
-    *,
-    dry_run: bool,
-) -> LocalInputs:
-    """Nothing lifts a tag. ``--upload-local`` lifts a choice and a guess, and ``--mode real`` only a choice."""
-    on_server = local_only.ask_server(server)
-    tagged = local_only.inputs
-    untagged = {item: version for item, version in versions.items() if item not in tagged}
-    # The server takes the job of a guess for a choice.
-    choices = LocalChoices(manifest, server, drive, untagged, on_server - manifest.local_guesses.contents())
-    choices.remember_gone_files()
-    chosen = choices.find()
-    if not dry_run:
-        choices.remember(chosen, user_id)
-    guessed = set()
-    for item in untagged.keys() & LocalGuesses(manifest, drive).find(tagged, set(chosen)):
-        if choices.has_paid_result(item):
-            manifest.local_guesses.forget(item.source, untagged[item].content)
-        else:
-            guessed.add(item)
-    if server.mode.has_upload_flag:
-        return LocalInputs(tagged)
-    kept = set() if server.mode.uploads_local else {item for item in chosen if not choices.has_paid_result(item)}
-    for item in kept:
-        report.chosen_local(item.shown)
-    if server.mode.is_local_by_choice:
-        return LocalInputs(tagged)
-    for item in guessed:
-        report.guessed_local(item.shown)
-    kept |= guessed
-    return LocalInputs(tagged, kept, {item for item in kept if untagged[item].content not in on_server}, guessed)
+@dataclass
+class KeptLocal:
+    """Finds a run's local inputs before its plan, and ends the choices that it lifts after its work.
+
+    Nothing lifts a tag. ``--upload-local`` lifts a choice and a guess, and ``--mode real`` only a choice. A guess that
+    stands for a tagged file is lifted only for a file that an argument names.
+
+    Attributes:
+        guessed: the inputs that stay local by a guess.
+    """
+
+    manifest: Manifest
+    drive: Comparison
+    versions: Mapping[Input, Version]
+    memory: RunMemory
+    local_only: LocalOnly
+    report: Report
+    dry_run: bool
+    guessed: Collection[Input] = ()
+    _choices: LocalChoices = field(init=False)
+    _lifted_guesses: Collection[Input] = ()
+
+    def find(self, server: Server, earlier: EarlierJobs, user_id: str | None, *, is_routed: bool) -> LocalInputs:
+        choices = self._choices = LocalChoices(self.manifest, server, self.drive, self.versions, self.memory, user_id)
+        self.local_only.ask_server(server, choices.memory, choices.recorded.values(), is_routed=is_routed)
+        tagged = self.local_only.inputs
+        untagged = [item for item in self.versions if item not in tagged]
+        chosen = choices.find(untagged)
+        if not self.dry_run:
+            choices.remember(chosen)
+        if server.mode.given is Mode.LOCAL:
+            earlier.forget(cancel_uploads(server.client, choices.memory.server.unsent_job_ids, self.report.note))
+        guessed = self._guess(server, chosen)
+        kept = set() if server.mode.uploads_local else {item for item in chosen if not choices.has_paid_result(item)}
+        for item in kept:
+            self.report.chosen_local(item.shown)
+        if server.mode.is_local_by_choice:
+            return LocalInputs(tagged)
+        for item in guessed:
+            self.report.guessed_local(item.shown)
+        self.guessed = guessed
+        kept |= guessed
+        on_server = choices.memory.server.chosen_ns
+        return LocalInputs(tagged, kept, {item for item in kept if self._content(item) not in on_server}, guessed)
+
+    def end_choices(self, server: Server) -> None:
+        """End what the run's flag has lifted, whether or not anything was bought.
+
+        A trial ends nothing, and neither does a run that a switch to local mode has stopped.
+        """
+        if not server.mode.uploads_local or server.is_trial or server.mode.is_overtaken(server.client):
+            return
+        local = {*self.local_only.inputs, *self.guessed}
+        self._choices.end([item for item in self.versions if item not in local], self._lifted_guesses)
+
+    def summarize(self, server: Server, planned: int) -> None:
+        """Say what stays local, and how far that reaches. A dry run has only `planned` its local inputs."""
+        number = self.report.kept_local_count + planned
+        has_flag = server.mode.given is Mode.LOCAL and not self.local_only.has_tag
+        is_at_home = has_flag and server.is_users_installation and not self.memory.home.has_failed_to_write
+        has_output_folder = self.memory.has_output_folder
+        note = self.report.note
+        if number and server.mode.is_local:
+            note(notes.describe_choice(number, covers_edits=has_output_folder or is_at_home))
+        elif number:
+            note(notes.describe_kept(number))
+        if not has_flag:
+            return
+        if number and not is_at_home and not self.dry_run:
+            note(notes.describe_reach(is_own=server.is_users_installation, has_output_folder=has_output_folder))
+        if self._choices.already_paid:
+            note(notes.describe_paid(self._choices.already_paid))
+        if self.memory.folders:
+            note(notes.NEW_FILES)
+
+    def _guess(self, server: Server, chosen: Collection[Input]) -> set[Input]:
+        guessed = set()
+        found = LocalGuesses(self.manifest, self.drive).find(self.local_only.inputs, set(chosen))
+        for item in self.versions.keys() & found:
+            if self._choices.has_paid_result(item):
+                self.manifest.forget_guess(item.source, self._content(item))
+            else:
+                guessed.add(item)
+        if server.mode.has_upload_flag:
+            named = {self._content(item) for item in guessed if self.memory.files[item].is_named}
+            may_be_tagged = {item for item in guessed if self.manifest.tag_guesses.has(item.source)}
+            self._lifted_guesses = {
+                item for item in guessed if item not in may_be_tagged or self._content(item) in named
+            }
+        return guessed.difference(self._lifted_guesses)
+
+    def _content(self, item: Input) -> str:
+        return self.versions[item].content

@@ -11,19 +11,22 @@ import os
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from domain.job.known_files import KnownFiles
 from domain.job.local_only import has_local_only_tag
 from domain.job.states import WAITING
-from parsegate.cli.local_mode import find_known_files
+from parsegate.cli.local_memory import notes
+from parsegate.cli.local_memory.choices import Choices
+from parsegate.cli.local_memory.log import Place
+from parsegate.cli.local_memory.places import find_public_copies
+from parsegate.cli.local_memory.server_choices import ServerChoices, file_hashes
 from parsegate.cli.parse.drive.comparison import Comparison
-from parsegate.cli.parse.inputs.finder import URL_SOURCE, Input
+from parsegate.cli.parse.inputs.finder import Input
+from parsegate.cli.parse.kept_local.run_memory import RunMemory
 from parsegate.cli.parse.plan.planner import Version, read_input
 from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.record.remembered_files import RememberedFiles
 from parsegate.cli.parse.report.progress import Report, count
 from parsegate.cli.parse.results.writer import FileFailed
 from parsegate.cli.parse.server.interface import UNFINISHED_STATES, Server
-from parsegate.runtime.home_notes import add_local_files
 from parsegate_client import APIError
 
 UPLOADED: Final = "It was uploaded to LlamaParse before, and the tag does not undo that."
@@ -44,6 +47,7 @@ class LocalOnly:
         versions: Mapping[Input, Version],
         manifest: Manifest,
         drive: Comparison,
+        memory: RunMemory,
         fields: Mapping[str, Any],
         report: Report,
         *,
@@ -56,17 +60,23 @@ class LocalOnly:
         self._versions = versions
         self._manifest = manifest
         self._drive = drive
+        self._memory = memory
+        self._placed: Mapping[Input, Sequence[Place]] = {}
         self._user_id = fields.get("user_id")
         self._report = report
         self._dry_run = dry_run
 
     def read_record(self, inputs: Sequence[Input]) -> None:
-        """Add the inputs that this run's tag or the output folder's record protects."""
+        """Add the inputs that this run's tag or the output folder's record protects, and find those in a place."""
+        self._placed = self._memory.find_placed(self._drive)
+        for note in notes.describe_changes(self._memory.places):
+            self._report.note(note)
         elsewhere = contents_outside_run(self._manifest.local_only, self._versions)
         known = [item for item in inputs if self.has_tag or self._content(item) in elsewhere or self._is_recorded(item)]
         self._add(known)
         if self.has_tag and not self._dry_run:
             self._record_earlier_versions(inputs)
+            self._memory.note_contents(self.inputs)
 
     def _is_recorded(self, item: Input) -> bool:
         files = self._manifest.local_only
@@ -89,27 +99,39 @@ class LocalOnly:
         for item, entry in self._recorded(inputs).items():
             self._manifest.local_only.add(item.source, item.label, entry.content)
 
-    def ask_server(self, server: Server) -> set[str]:
-        """Add the inputs whose content, or whose earlier version, has the tag on the server. Record gone files too.
+    def ask_server(self, server: Server, choices: Choices, chosen: Collection[str], *, is_routed: bool) -> None:
+        """Add the inputs that are in a place, or whose content or earlier version has the tag on the server.
 
-        Returns those of these contents for which local mode was chosen, because the same request finds them.
+        Gone files are recorded too. The same request finds the `choices`, for which it also takes some contents that
+        the output folder has as `chosen`.
         """
         checked = {entry.content for entry in self._unprotected_entries()}  # by `protect_earlier_jobs`
         others = [item for item in self._contents if item not in self.inputs]
         recorded = self._recorded(others)
-        contents = {item: self._content(item) for item in others}
         earlier = [entry.content for entry in recorded.values()] + [entry.content for entry in self._drive.gone]
-        found = find_known_inputs(server, contents, earlier, user_id=self._user_id, dry_run=self._dry_run)
-        tagged = found.tagged
+        tagged = choices.find([self._memory.files[item] for item in others], [*earlier, *chosen]).tagged
         known = [item for item in others if self._content(item) in tagged]
         self._add([*known, *(item for item, entry in recorded.items() if entry.content in tagged)])
         for entry in self._drive.gone:
             if entry.content in tagged:
                 self._manifest.local_only.add(entry.source, entry.label, entry.content)
-        self._protect([entry for entry in self._unprotected_entries() if entry.content not in checked], server)
-        if server.is_users_installation and not self._dry_run:
-            add_local_files(file_hashes([*map(self._content, self.inputs), *self._left_out.values()]))
-        return found.kept_local
+        placed = self._add_placed(choices.server, is_routed=is_routed)
+        unchecked = [entry for entry in self._unprotected_entries() if entry.content not in checked]
+        self._protect(unchecked, server, () if self._dry_run else placed)
+        choices.list_contents(file_hashes([*map(self._content, self.inputs), *self._left_out.values()]))
+        if not self.has_tag:
+            self._memory.note_contents(self.inputs)
+
+    def _add_placed(self, server: ServerChoices, *, is_routed: bool) -> set[str]:
+        """Add the inputs to which only their place gives the tag, and return their contents."""
+        placed = [item for item in self._placed if item in self._contents and item not in self.inputs]
+        if not placed:
+            return set()
+        contents = set(map(self._content, placed))
+        routed = self._manifest.routed_contents() if is_routed else None
+        contents -= find_public_copies(contents, server, self._manifest.paid_contents(), routed)
+        self._add([item for item in placed if self._content(item) in contents])
+        return contents
 
     def _unprotected_entries(self) -> list[Entry]:
         """Return the entries whose jobs are for local-only content, but are not known to have the tag."""
@@ -163,7 +185,10 @@ class LocalOnly:
     def summarize(self, server: Server) -> None:
         """Say how many inputs stayed local. With the tag, say how far it reaches, and otherwise how to lift it."""
         contents = {item: content for item, content in self._contents.items() if item in self.inputs}
-        job_ids = {} if server.is_scratch else find_known_inputs(server, contents, dry_run=True).tagged
+        on_server = ServerChoices(server.client)
+        if not server.is_scratch:
+            on_server.search(contents.values(), {item.location: contents[item] for item in contents if item.is_url})
+        job_ids = on_server.tagged
         items = [item for item in contents if item.shown not in self._report.unprotected_names]
         if not items:
             return
@@ -171,11 +196,16 @@ class LocalOnly:
         if self.has_tag:
             say(f"Protected from upload by the tag local-only: {count(len(items), 'document')}.")
             if unknown := sum(contents[item] not in job_ids for item in items):
-                say(f"For {unknown:,} of them, that holds only for this output folder: the server has no document.")
+                say(
+                    f"The server has no document for {unknown:,} of them, so other users' commands do not know the tag."
+                )
         else:
             say(f"Not sent to LlamaParse, because of an earlier tag local-only: {count(len(items), 'document')}.")
             documents = {job_id for ids in job_ids.values() for job_id in ids}
-            steps = [describe_deletion(documents, server)] if documents else []
+            places = [place for item in items for place in self._placed.get(item, ())]
+            steps = [notes.advise_removal(places)] if places else []
+            if documents:
+                steps.append(describe_deletion(documents, server))
             if not self._report.is_printed:
                 steps.append("use another output folder")
             say(f"To lift that, {', '.join(steps)}, and add --upload-local.")
@@ -231,22 +261,6 @@ def contents_outside_run(files: RememberedFiles, versions: Mapping[Input, Versio
     return contents
 
 
-def find_known_inputs(
-    server: Server,
-    contents: Mapping[Input, str],
-    more_contents: Iterable[str] = (),
-    *,
-    user_id: str | None = None,
-    dry_run: bool,
-) -> KnownFiles:
-    """`find_known_files` for inputs. It names a URL by its `Version.content`."""
-    urls = {item.location: content for item, content in contents.items() if item.is_url}
-    hashes = file_hashes([*contents.values(), *more_contents])
-    known = find_known_files(server.client, hashes, list(urls), user_id=user_id, dry_run=dry_run)
-    tagged = {urls.get(file, file): job_ids for file, job_ids in known.tagged.items()}
-    return KnownFiles(tagged, {urls.get(file, file) for file in known.kept_local})
-
-
 def describe_deletion(documents: Collection[str | None], server: Server) -> str:
     """Say how to delete the documents that have the tag. `documents` are values of `KnownFiles.tagged`."""
     job_ids = sorted(filter(None, documents))
@@ -262,8 +276,3 @@ def _describe_own_deletion(job_ids: Sequence[str], server: Server) -> str:
     more = f" and {rest:,} more, which the next run names" if rest > 0 else ""
     start = "start 'parsegate up' and " if server.host.is_temporary else ""
     return f"{start}delete the documents that have the tag ('{command}'{more})"
-
-
-def file_hashes(contents: Iterable[str]) -> list[str]:
-    """The contents that are a file's hash."""
-    return sorted({content for content in contents if content and not content.startswith(URL_SOURCE)})

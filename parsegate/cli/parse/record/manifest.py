@@ -21,6 +21,7 @@ from domain.errors import StoreUnavailable
 from domain.job.documents import LONG_SHEET, NON_DOCUMENT
 from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.states import FINAL, JobState, Provenance
+from parsegate.cli.local_memory import log
 from parsegate.cli.parse.record.earlier_entries import with_current_fields
 from parsegate.cli.parse.record.input_places import InputPlaces
 from parsegate.cli.parse.record.remembered_files import GoneFiles, RememberedFiles
@@ -31,7 +32,7 @@ STATE_FOLDER: Final = ".parsegate"
 KEPT_FOLDER: Final = f"{STATE_FOLDER}/kept"
 """Has the paid results that a run is about to replace. Each is an entry whose source starts with `KEPT_SOURCE`."""
 KEPT_SOURCE: Final = "kept:"
-VERSION: Final = 5
+VERSION: Final = 6
 """An earlier release refuses a record with a higher version than its own."""
 _SCHEMA: Final = """
     PRAGMA journal_mode = WAL;
@@ -49,6 +50,8 @@ _SCHEMA: Final = """
     CREATE INDEX IF NOT EXISTS local_choices_by_content ON local_choices (content);
     CREATE TABLE IF NOT EXISTS local_guesses (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
     CREATE INDEX IF NOT EXISTS local_guesses_by_content ON local_guesses (content);
+    CREATE TABLE IF NOT EXISTS tag_guesses (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
+    CREATE INDEX IF NOT EXISTS tag_guesses_by_content ON tag_guesses (content);
     CREATE TABLE IF NOT EXISTS gone_files (source BLOB PRIMARY KEY, noticed_ns INTEGER);
     CREATE TABLE IF NOT EXISTS folders (path BLOB PRIMARY KEY, since_ns INTEGER, vacated_ns INTEGER, moved_to BLOB);
     CREATE TABLE IF NOT EXISTS linked_paths (source BLOB PRIMARY KEY, path BLOB);
@@ -235,8 +238,10 @@ class Manifest:
 
     Attributes:
         local_only: the files that must never be uploaded.
-        local_choices: those for which local mode was chosen, until a paid result is written.
+        local_choices: those for which local mode was chosen, until that choice ends.
         local_guesses: those that may be one of either kind after a move and an edit, likewise.
+        tag_guesses: those of `local_guesses` that may be one of `local_only`.
+        log: when choices began and ended, and the places of the tag.
     """
 
     def __init__(self, folder: Path, database: sqlite3.Connection) -> None:
@@ -247,6 +252,8 @@ class Manifest:
         self.local_only = RememberedFiles("local_only", self._run)
         self.local_choices = RememberedFiles("local_choices", self._run)
         self.local_guesses = RememberedFiles("local_guesses", self._run)
+        self.tag_guesses = RememberedFiles("tag_guesses", self._run)
+        self.log = log.LocalLog(self._run, self._run)
         self.gone_files = GoneFiles(self._run)
         self.places = InputPlaces(self._run)
         self.changes = UnreportedChanges(self._run)
@@ -287,6 +294,18 @@ class Manifest:
         # A range can use the index, and "!" is the character after the space.
         condition = "fingerprint > ? AND fingerprint < ? ORDER BY json_extract(entry, '$.origin') DESC, name NOT LIKE ?"
         return self._entries(condition, f"{content} ", f"{content}!", f"{KEPT_FOLDER}/%")
+
+    def paid_contents(self) -> set[str]:
+        """The contents of the entries of which `Entry.is_paid` is true."""
+        return self._bought_contents("NOT coalesce(json_extract(entry, '$.is_all_local'), 0)")
+
+    def routed_contents(self) -> set[str]:
+        """The contents that a run with the provider has parsed, and of which routing has kept every page local."""
+        return self._bought_contents(f"json_extract(entry, '$.provenance') = '{Provenance.ROUTED}'")
+
+    def forget_guess(self, source: str, content: str) -> None:
+        self.local_guesses.forget(source, content)
+        self.tag_guesses.forget(source, content)
 
     def simulated(self) -> list[Entry]:
         """Find the entries whose job went to the simulator."""
@@ -374,6 +393,11 @@ class Manifest:
         with self._lock:
             self._database.close()
 
+    def _bought_contents(self, condition: str) -> set[str]:
+        is_bought = "json_extract(entry, '$.origin') > ? AND json_extract(entry, '$.state') = 'completed'"
+        rows = self._run(f"SELECT fingerprint FROM entries WHERE {is_bought} AND {condition}", Origin.SIMULATOR)  # noqa: S608
+        return {fingerprint.partition(" ")[0] for (fingerprint,) in rows}
+
     def _entries(self, condition: str, *values: object) -> Iterator[Entry]:
         rows = self._run(f"SELECT entry FROM entries WHERE {condition}", *values)  # noqa: S608 - values are bound
         return (Entry.from_json(text) for (text,) in rows)
@@ -403,7 +427,7 @@ def open_manifest(folder: Path, note: Callable[[str], None], *, dry_run: bool = 
                 [version] = database.execute("PRAGMA user_version").fetchone()
                 if version > VERSION:
                     raise StoreUnavailable(f"A newer Parsegate wrote {folder}. Upgrade, or use another output folder.")
-                database.executescript(_SCHEMA)
+                database.executescript(_SCHEMA + log.SCHEMA)
                 manifest = Manifest(folder.resolve(), database)
                 if dry_run:
                     database.execute("BEGIN")
@@ -418,6 +442,10 @@ def open_manifest(folder: Path, note: Callable[[str], None], *, dry_run: bool = 
 
 def _upgrade(database: sqlite3.Connection) -> None:
     """Take over the folders that version 4 recorded. Entries are upgraded as they are read."""
+    # Version 5 did not record what a guess was for, so it may be for a tag if there is one.
+    database.execute(
+        "INSERT OR IGNORE INTO tag_guesses SELECT * FROM local_guesses WHERE EXISTS (SELECT 1 FROM local_only)"
+    )
     database.execute("CREATE TABLE IF NOT EXISTS named_folders (path BLOB)")
     database.execute("INSERT OR IGNORE INTO folders (path, since_ns) SELECT path, 0 FROM named_folders")
     database.execute(f"PRAGMA user_version = {VERSION}")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Sequence
+from itertools import accumulate
 from typing import Any, Final
 
 import click
@@ -14,6 +15,8 @@ from parsegate.cli.parse.report.progress import Report, count
 _TYPED_OPTIONS: Final = f"{__name__}.typed_options"
 _NOT_REPEATED: Final = frozenset({"exclude", "prune", "force_prune", "as_json", "dry_run", "stdin_name"})
 """These do not bear on a named file's result. With ``--json``, the index would miss the change."""
+MAX_PATH_CHARACTERS: Final = 160
+"""For all paths in the command, which then fits on about three lines of a terminal."""
 
 
 class RepeatableCommand(click.Command):
@@ -50,9 +53,14 @@ def note_guessed_files(inputs: Sequence[Input], report: Report, *, dry_run: bool
         report.note(f"Would keep {reason} A real run gives the command that buys {them}.")
         return
     paths = [f"./{item.location}" if item.location.startswith("-") else item.location for item in inputs]
+    lengths = accumulate(len(shlex.quote(path)) + 1 for path in paths)
+    named = max(1, sum(length <= MAX_PATH_CHARACTERS for length in lengths))
     typed = dict(click.get_current_context().meta[_TYPED_OPTIONS])
-    if len(inputs) == 1:
+    typed.pop("upload_local", None)
+    if named == 1:
         typed.pop("mode", None)  # With one file, ``--mode real`` would also upload a long sheet.
     options = [word for words in typed.values() for word in words]
     report.note(f"Kept {reason} To buy {them}, leave out any that must stay local, and run:")
-    report.note(f"  {shlex.join(['parsegate', 'parse', *paths, *options, '--upload-local'])}")
+    report.note(f"  {shlex.join(['parsegate', 'parse', *paths[:named], *options, '--upload-local'])}")
+    if named < len(paths):
+        report.note(f"Add the other {len(paths) - named:,} from the list above. The shell's * can name many at once.")

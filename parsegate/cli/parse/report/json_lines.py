@@ -39,6 +39,7 @@ class Line:
     cost: int = 0
     warnings: Sequence[str] = ()
     message: str | None = None
+    is_kept_local: bool = False
 
 
 class JsonLines:
@@ -76,6 +77,7 @@ class JsonLines:
                 "job_id": entry.job_id,
                 "provenance": entry.provenance,
                 "missing_pages": entry.missing_pages,
+                "is_kept_local": line.is_kept_local,
                 "credits": float(to_credits(line.cost)),
                 "cost_usd": float(to_usd(line.cost, usd_per_credit)),
                 "warnings": list(line.warnings),
@@ -88,7 +90,8 @@ class JsonLines:
     def _lines(self, inputs: Sequence[Input], leftovers: Sequence[Leftover]) -> Iterator[Line]:
         names = Counter(item.shown for item in inputs)
         for item in inputs:
-            yield from self._input_lines(item, has_namesake=names[item.shown] > 1)
+            for line in self._input_lines(item, has_namesake=names[item.shown] > 1):
+                yield self._with_local_reason(line, self._tasks.get(item))
         for name, problem in self._report.problems.items():
             if name not in names:
                 yield Line(name, problem.status, message=problem.message)
@@ -123,6 +126,15 @@ class JsonLines:
             yield replace(line, message=NOT_FETCHED)
         else:
             yield line
+
+    def _with_local_reason(self, line: Line, task: Task | None) -> Line:
+        """Say why an input was kept from the provider, unless it has a paid result all the same."""
+        reason = self._report.why_kept_local(line.source)
+        is_rest_kept_local = task is not None and task.is_rest_kept_local
+        is_bought = line.entry is not None and line.entry.is_paid and not is_rest_kept_local
+        if reason is None or is_bought:
+            return line
+        return replace(line, is_kept_local=True, message=" ".join(filter(None, [line.message, reason])))
 
     def _stale_lines(self, leftover: Leftover) -> Iterator[Line]:
         entry = leftover.stale.entry

@@ -25,8 +25,7 @@ from domain.job.waiting import NEEDS_HIGHER_LIMIT, WaitCause
 from domain.money.amounts import format_usd, to_usd
 from parsegate.cli.budget_time import format_budget_time
 from parsegate.cli.formatting import sentence
-from parsegate.cli.local_mode import describe_kept
-from parsegate.cli.parse.inputs.finder import URL_SOURCE
+from parsegate.cli.local_memory.files import URL_SOURCE
 from parsegate.cli.parse.record.manifest import Entry, Origin
 from parsegate.cli.parse.server.records import Job
 from parsegate.cli.tables import printable
@@ -113,6 +112,24 @@ class Report:
     @property
     def could_not_prune(self) -> bool:
         return bool(self._counts["not_pruned"])
+
+    @property
+    def kept_local_count(self) -> int:
+        """How many inputs have stayed local by choice."""
+        return self._counts["kept_local"]
+
+    def why_kept_local(self, name: str) -> str | None:
+        """Say what keeps an input from the provider, if a tag, the guess or a choice does."""
+        if name in self._local_only:
+            return "It was kept local, because it has the tag local-only."
+        if name in self._guessed_local:
+            return (
+                "It was kept local, because it may be a file that had to stay local and is gone. "
+                "To buy it, name it with --upload-local."
+            )
+        if name in self._chosen_local:
+            return "It was kept local, because local mode was chosen for it. To buy it, use --upload-local."
+        return None
 
     def say(self, text: str, *, err: bool = False) -> None:
         err = err or self._is_stdout_taken
@@ -204,15 +221,6 @@ class Report:
     def needs_encoding(self, name: str) -> None:
         """Note a file that ``--encoding`` is for, so that the summary can say if it was not used."""
         self._needing_encoding.add(name)
-
-    def note_kept_local(self, *, is_local_run: bool, planned: int = 0) -> None:
-        """Say how many inputs have stayed local by choice, and how to buy them. A dry run adds those it `planned`."""
-        number = self._counts["kept_local"] + planned
-        if number and is_local_run:
-            files = count(number, "file")
-            self.note(f"Local mode is remembered for {files}. Only --upload-local or --mode real uploads such files.")
-        elif number:
-            self.note(describe_kept(number))
 
     def unprotected(self, name: str, message: str, *, is_failure: bool) -> None:
         """Report a local-only input with an earlier job that could still be uploaded."""

@@ -11,7 +11,8 @@ from domain.ids import NO_USER
 from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.states import FINAL, JobState
 from domain.settings import Mode
-from parsegate.cli.local_mode import CommandMode, post_in_batches
+from parsegate.cli.local_memory.server_choices import post_in_batches
+from parsegate.cli.local_mode import CommandMode
 from parsegate.cli.parse.record.manifest import Origin
 from parsegate.cli.parse.server.records import Job, JobPrice
 from parsegate_client import APIError, Client
@@ -90,7 +91,7 @@ class Server:
         has_key: its gateway has an API key. Another server's workers may have one even if it has none.
         host: the process that runs it.
         is_joined: another process runs it on this command's data folder.
-        is_users_installation: a run adds the files that it keeps local to the home directory's list.
+        is_users_installation: a run writes its choices of local mode to the home directory's log.
     """
 
     client: Client

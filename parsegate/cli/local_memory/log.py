@@ -1,0 +1,147 @@
+"""The tables of choices and places, which the home directory and an output folder's record have alike."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
+
+SCHEMA: Final = """
+    CREATE TABLE IF NOT EXISTS choices (
+        key TEXT PRIMARY KEY, is_on INTEGER, time_ns INTEGER, content TEXT
+    ) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS places (
+        key TEXT PRIMARY KEY, origin TEXT, is_folder INTEGER, is_on INTEGER, time_ns INTEGER, details TEXT
+    );
+    CREATE INDEX IF NOT EXISTS places_by_origin ON places (origin);
+    CREATE INDEX IF NOT EXISTS folder_places ON places (key) WHERE is_folder;
+"""
+"""A key is a file's hash, or an absolute path as a JSON string, since a path need not be valid UTF-8."""
+_AMONG: Final = "IN (SELECT value FROM json_each(?))"
+Run = Callable[..., list[Any]]
+
+
+class Mark(NamedTuple):
+    """That local mode was chosen for a content or a path, or that the choice has ended.
+
+    Attributes:
+        time_ns: 0 if that is not known, so that any other mark is later.
+        content: for a path, the hash of its latest version that stayed local. Empty if there is none to buy.
+    """
+
+    is_on: bool
+    time_ns: int
+    content: str = ""
+
+
+class Exclusion(NamedTuple):
+    """The ``--exclude`` patterns of a run that tagged a folder, with the folder as that run named it."""
+
+    patterns: list[str]
+    argument: str
+    working_directory: str
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """A file or a folder that a run named with the tag.
+
+    Args:
+        origin: the path that was tagged. A place shares it with its other spellings, and with the folders it moved to.
+        time_ns: when it was last tagged, or when it was removed.
+        exclusions: of each run that tagged the folder. Only what they all left out is no part of the place.
+        seen_ns: when a run last found the folder, and noted its `names` and `sample`.
+        names: of the folder's files and subfolders.
+        sample: the hashes of some of its files, by their path within it.
+        has_moved: a run has followed it to another folder, and none has found it here since.
+    """
+
+    path: str
+    origin: str
+    is_folder: bool
+    is_on: bool
+    time_ns: int
+    exclusions: list[Exclusion] = field(default_factory=list)
+    seen_ns: int = 0
+    names: list[str] = field(default_factory=list)
+    sample: dict[str, str] = field(default_factory=dict)
+    has_moved: bool = False
+
+
+_DETAILS: Final = ("exclusions", "seen_ns", "names", "sample", "has_moved")
+
+
+def path_key(path: str) -> str:
+    return json.dumps(path)
+
+
+class LocalLog:
+    """One copy of the tables. A write never replaces a later fact.
+
+    Args:
+        read, write: execute a statement with its values, and return the rows.
+    """
+
+    def __init__(self, read: Run, write: Run) -> None:
+        self._read = read
+        self._write = write
+
+    def marks(self, keys: Collection[str]) -> dict[str, Mark]:
+        rows = self._find("choices", "key", keys)
+        return {key: Mark(bool(is_on), time_ns, content) for key, is_on, time_ns, content in rows}
+
+    def chosen_contents(self) -> set[str]:
+        return {key for (key,) in self._read("SELECT key FROM choices WHERE is_on AND key NOT LIKE '\"%'")}
+
+    def save_marks(self, marks: Mapping[str, Mark]) -> None:
+        self._save("choices", ("is_on", "time_ns", "content"), [(key, *mark) for key, mark in marks.items()])
+
+    def has_places(self) -> bool:
+        return bool(self._read("SELECT 1 FROM places LIMIT 1"))
+
+    def folder_places(self) -> list[Place]:
+        return _decode(self._read("SELECT * FROM places WHERE is_folder"))
+
+    def places_at(self, paths: Iterable[str]) -> list[Place]:
+        return _decode(self._find("places", "key", map(path_key, paths)))
+
+    def places_from(self, origins: Iterable[str]) -> list[Place]:
+        return _decode(self._find("places", "origin", map(path_key, origins)))
+
+    def all_places(self) -> list[Place]:
+        return _decode(self._read("SELECT * FROM places"))
+
+    def save_places(self, places: Iterable[Place]) -> None:
+        self._save("places", ("origin", "is_folder", "is_on", "time_ns", "details"), list(map(_encode, places)))
+
+    def _find(self, table: str, column: str, values: Iterable[str]) -> list[Any]:
+        if not self._read(f"SELECT 1 FROM {table} LIMIT 1"):  # noqa: S608 - the names are constants
+            return []
+        return self._read(f"SELECT * FROM {table} WHERE {column} {_AMONG}", json.dumps(list(values)))  # noqa: S608
+
+    def _save(self, table: str, columns: tuple[str, ...], rows: list[tuple[Any, ...]]) -> None:
+        """Write the rows, each a key and the `columns`, in one statement. So a crash leaves all of them or none."""
+        if not rows:
+            return
+        values = ", ".join(f"json_extract(value, '$[{number}]')" for number in range(1 + len(columns)))
+        changes = ", ".join(f"{column} = excluded.{column}" for column in columns)
+        self._write(
+            f"INSERT INTO {table} SELECT {values} FROM json_each(?) WHERE true "  # noqa: S608 - the names are constants
+            f"ON CONFLICT (key) DO UPDATE SET {changes} WHERE excluded.time_ns >= time_ns",
+            json.dumps(rows),
+        )
+
+
+def _encode(place: Place) -> tuple[Any, ...]:
+    details = json.dumps({name: getattr(place, name) for name in _DETAILS}) if place.is_folder else None
+    return path_key(place.path), path_key(place.origin), place.is_folder, place.is_on, place.time_ns, details
+
+
+def _decode(rows: Iterable[Any]) -> list[Place]:
+    places = []
+    for key, origin, is_folder, is_on, time_ns, text in rows:
+        details = json.loads(text) if is_folder else {}
+        details["exclusions"] = [Exclusion(*values) for values in details.get("exclusions", ())]
+        places.append(Place(json.loads(key), json.loads(origin), bool(is_folder), bool(is_on), time_ns, **details))
+    return places

@@ -1,0 +1,256 @@
+"""Owns the places of the tag `local-only`: whatever is at or below one gets the tag, for any server and token."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import cache
+from typing import Final
+
+from parsegate.cli.local_memory.files import File, folder_paths
+from parsegate.cli.local_memory.home import HomeLog
+from parsegate.cli.local_memory.log import Exclusion, LocalLog, Place
+from parsegate.cli.local_memory.place_moves import OutputFolder, PlaceMoves, is_within, list_names
+from parsegate.cli.local_memory.server_choices import ServerChoices
+from parsegate.cli.parse.inputs.exclude_patterns import is_excluded_below
+
+SAMPLE_FILES: Final = 100
+"""Enough to tell whether most of a folder's files are in another one."""
+Identity = tuple[int, int]
+
+
+class Places:
+    """The places that one command finds and makes. A dry run changes nothing.
+
+    Args:
+        record: the output folder's log.
+
+    Attributes:
+        made: by this command.
+        moves: the former path of each folder to which `find` has followed a place.
+        gone: the places that the command should have found, and could not follow.
+    """
+
+    def __init__(self, home: HomeLog, record: LocalLog | None = None, *, dry_run: bool = False) -> None:
+        self.made: list[Place] = []
+        self.moves: dict[str, str] = {}
+        self.gone: list[Place] = []
+        self._logs = [log for log in (record, home) if log is not None]
+        self._dry_run = dry_run
+        self._now_ns = time.time_ns()
+        stored = [log.folder_places() for log in self._logs]
+        self._recorded = set() if record is None else {place.path for place in stored[0]}
+        self._folders = merge(place for places in stored for place in places)
+        self._in_view: set[str] = set()
+        self._found: dict[File, list[Place]] = defaultdict(list)
+        self._rests: dict[str, dict[File, str]] = defaultdict(dict)
+        for log, places in zip(self._logs, stored, strict=True):
+            self._pass_on_ends(log, places, self._folders)
+
+    def make(self, folders: Sequence[str], files: Iterable[File], patterns: Sequence[str] = ()) -> None:
+        """Record the folders that a run with the tag names, and its files that are in none of them."""
+        made = []
+        for argument in folders:
+            paths = folder_paths(argument)
+            exclusion = Exclusion(list(map(os.path.expanduser, patterns)), argument, os.getcwd())
+            made += [self._tag_folder(path, paths[-1], exclusion) for path in paths]
+        self._folders |= {place.path: place for place in made}
+        named = {place.path for place in made}
+        for file in files:
+            if file.is_named or not any(is_within(path, named) for path in file.paths):
+                made += [Place(path, file.paths[-1], False, True, self._now_ns) for path in file.paths]
+        self.made = made
+        self._save(made)
+
+    def find(
+        self, files: Collection[File], folders: Sequence[str] = (), output: OutputFolder | None = None
+    ) -> Mapping[File, Sequence[Place]]:
+        """Return the files that are in a place, after following the places that have moved.
+
+        Args:
+            folders: those that the command names.
+        """
+        files = [file for file in files if file.paths]
+        named = {path for folder in folders for path in folder_paths(folder)}
+        self._find_in_folders(files)
+        self._follow_moves(files, named, output)
+        if self.moves:
+            self._find_in_folders(files)
+        self._find_file_places(files)
+        self._find_hard_links([file for file in files if file not in self._found])
+        return self._found
+
+    def note_contents(self, private: Collection[File]) -> None:
+        """Record what the folders in view hold, to recognize them after a move. `private` files have the tag."""
+        seen = []
+        for path in self._in_view:
+            place = self._folders[path]
+            names = list_names(path)
+            if not names:
+                seen.append(place)  # It may be a drive that is not mounted.
+                continue
+            current = {rest: file.content for file, rest in self._rests[path].items() if file in private}
+            earlier = {rest: old for rest, old in place.sample.items() if os.path.lexists(os.path.join(path, rest))}
+            by_hash = sorted((content, rest) for rest, content in (earlier | current).items() if content)
+            sample = {rest: content for content, rest in by_hash[:SAMPLE_FILES]}
+            seen.append(replace(place, seen_ns=self._now_ns, names=sorted(names), sample=sample, has_moved=False))
+        self._save(seen)
+
+    @property
+    def is_in_use(self) -> bool:
+        """Whether the command has saved a place."""
+        return bool(self.made or self._in_view or self._found) and not self._dry_run
+
+    def _tag_folder(self, path: str, origin: str, exclusion: Exclusion) -> Place:
+        place = self._folders.get(path)
+        if place is None or not place.is_on:
+            return Place(path, origin, True, True, self._now_ns, [exclusion])
+        return replace(place, time_ns=self._now_ns, exclusions=_combine(place.exclusions, [exclusion]))
+
+    def _find_in_folders(self, files: Iterable[File]) -> None:
+        """Compare the folders themselves, so that no link, mount or letter case hides a place."""
+        places: dict[Identity | str, list[Place]] = defaultdict(list)
+        for place in self._active_folders():
+            places[_identify(place.path) or place.path].append(place)
+
+        @cache
+        def places_above(folder: str) -> list[tuple[Place, str]]:
+            """Each place at or above a folder, with the path that leads to it."""
+            here = [(place, folder) for place in places.get(_identify(folder or "/") or folder, ())]
+            return here + places_above(folder.rpartition("/")[0]) if folder else here
+
+        for file in files if places else ():
+            for path in file.paths:
+                for place, top in places_above(path.rpartition("/")[0]):
+                    rest = path[len(top) + 1 :]
+                    self._in_view.add(place.path)
+                    if file not in self._rests[place.path] and not _is_excluded(place, rest):
+                        self._rests[place.path][file] = rest
+                        self._found[file].append(place)
+
+    def _follow_moves(self, files: Collection[File], named: Collection[str], output: OutputFolder | None) -> None:
+        moves = PlaceMoves(files, named, output)
+        for place in self._active_folders():
+            is_in_view = place.path in self._in_view or place.path in named or is_within(place.path, named)
+            is_present = os.path.isdir(place.path)
+            if is_in_view and is_present:
+                self._in_view.add(place.path)
+                continue
+            is_recorded = place.path in self._recorded
+            folder = None if place.has_moved else moves.find_successor(place, is_recorded=is_recorded)
+            if folder is not None:
+                self._move(place, folder)
+            elif not is_present and not place.has_moved and (is_in_view or is_recorded):
+                self.gone.append(place)
+
+    def _move(self, place: Place, folder: str) -> None:
+        """The old path stays a place too, since the drive may return there."""
+        changed = [] if list_names(place.path) else [replace(place, has_moved=True)]
+        if folder not in self._folders or self._folders[folder].time_ns < place.time_ns:
+            changed.append(replace(place, path=folder))
+            self.moves[folder] = place.path
+            self._in_view.add(folder)
+        self._folders |= {one.path: one for one in changed}
+        self._save(changed)
+
+    def _find_file_places(self, files: Collection[File]) -> None:
+        by_path = {path: file for file in files for path in file.paths}
+        stored = [[place for place in log.places_at(by_path) if not place.is_folder] for log in self._logs]
+        merged = merge(place for places in stored for place in places)
+        active = [place for place in merged.values() if place.is_on]
+        for log, places in zip(self._logs, stored, strict=True):
+            self._pass_on_ends(log, places, merged)
+            known = {place.path: place for place in places}
+            if not self._dry_run:
+                log.save_places(place for place in active if known.get(place.path) != place)
+        for file in files if active else ():
+            for path in file.paths:
+                if path in merged and merged[path].is_on:
+                    self._found[file].append(merged[path])
+
+    def _find_hard_links(self, files: Collection[File]) -> None:
+        """A hard link shows no sign of its other paths, so the places are searched for it."""
+        linked: dict[Identity, list[File]] = defaultdict(list)
+        for file in files if any(log.has_places() for log in self._logs) else ():
+            if identity := _identify(file.paths[-1], min_links=2):
+                linked[identity].append(file)
+        places = merge(place for log in self._logs for place in log.all_places()) if linked else {}
+        for place in places.values():
+            for path in _files_of(place) if place.is_on else ():
+                for file in linked.get(_identify(path) or (0, 0), ()):
+                    self._found[file].append(place)
+
+    def _active_folders(self) -> list[Place]:
+        return [place for place in self._folders.values() if place.is_on]
+
+    def _pass_on_ends(self, log: LocalLog, stored: Iterable[Place], merged: Mapping[str, Place]) -> None:
+        if not self._dry_run:
+            log.save_places(merged[place.path] for place in stored if place.is_on and not merged[place.path].is_on)
+
+    def _save(self, places: Collection[Place]) -> None:
+        for log in () if self._dry_run else self._logs:
+            log.save_places(places)
+
+
+def merge(places: Iterable[Place]) -> dict[str, Place]:
+    """Keep the latest fact for each path. The end of a place also ends the earlier ones with its origin."""
+    merged: dict[str, Place] = {}
+    ends: dict[str, int] = {}
+    for place in sorted(places, key=lambda one: (one.time_ns, one.seen_ns, one.has_moved)):
+        earlier = merged.get(place.path)
+        merged[place.path] = place
+        if not place.is_on:
+            ends[place.origin] = place.time_ns
+        elif place.is_folder and earlier is not None and earlier.is_on:
+            merged[place.path] = replace(place, exclusions=_combine(earlier.exclusions, place.exclusions))
+    for path, place in merged.items():
+        if place.is_on and ends.get(place.origin, 0) > place.time_ns:
+            merged[path] = ended(place, ends[place.origin])
+    return merged
+
+
+def ended(place: Place, time_ns: int) -> Place:
+    return Place(place.path, place.origin, place.is_folder, is_on=False, time_ns=time_ns)
+
+
+def find_public_copies(
+    contents: Collection[str], server: ServerChoices, paid: Collection[str], routed: Collection[str] | None
+) -> set[str]:
+    """Return the contents that a place does not tag, because a paid run has parsed them. A tag would bind the original.
+
+    Args:
+        paid, routed: the output folder's own results. `routed` is None in a run without routing, which would upload
+            the pages that routing has kept local so far.
+    """
+    server.ask_for_results(contents)
+    parsed = {*paid, *server.bought} if routed is None else {*paid, *server.bought, *routed, *server.routed}
+    return parsed.intersection(contents)
+
+
+def _combine(first: Sequence[Exclusion], second: Sequence[Exclusion]) -> list[Exclusion]:
+    distinct = {(tuple(one.patterns), one.argument): one for one in (*first, *second)}
+    return [one for one in distinct.values() if not one.patterns][:1] or list(distinct.values())
+
+
+def _is_excluded(place: Place, rest: str) -> bool:
+    return all(is_excluded_below(*exclusion, rest) for exclusion in place.exclusions)
+
+
+def _files_of(place: Place) -> Iterator[str]:
+    if not place.is_folder:
+        yield place.path
+    for folder, _, names in os.walk(place.path):
+        paths = (os.path.join(folder, name) for name in names)
+        yield from (path for path in paths if not _is_excluded(place, os.path.relpath(path, place.path)))
+
+
+def _identify(path: str, min_links: int = 0) -> Identity | None:
+    """None if the path cannot be read, or its file system numbers nothing."""
+    try:
+        status = os.stat(path)
+    except OSError:
+        return None
+    return (status.st_dev, status.st_ino) if status.st_ino and status.st_nlink >= min_links else None

@@ -1,0 +1,81 @@
+"""Connects a run's inputs and its output folder with `parsegate.cli.local_memory`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from functools import cache
+
+from parsegate.cli.local_memory.choices import Choices
+from parsegate.cli.local_memory.files import File, Spelling
+from parsegate.cli.local_memory.home import HomeLog
+from parsegate.cli.local_memory.log import Place
+from parsegate.cli.local_memory.place_moves import OutputFolder
+from parsegate.cli.local_memory.places import Places
+from parsegate.cli.local_memory.server_choices import ServerChoices
+from parsegate.cli.parse.inputs.finder import Finder, Input, source_of
+from parsegate.cli.parse.record.manifest import Manifest
+from parsegate.cli.parse.server.interface import Server
+
+
+class RunMemory:
+    """What is remembered about the inputs of ``parse`` or ``compare``.
+
+    Args:
+        contents: of the inputs that could be read.
+        manifest: None if the run has no output folder.
+
+    Attributes:
+        files: for each input, and for each private key that was left out.
+        folders: the arguments that are folders, unless they are excluded.
+    """
+
+    def __init__(
+        self,
+        finder: Finder,
+        inputs: Sequence[Input],
+        contents: Mapping[Input, str],
+        manifest: Manifest | None,
+        *,
+        dry_run: bool,
+    ) -> None:
+        self.home = HomeLog()
+        self.has_output_folder = manifest is not None
+        self.folders = [folder for folder in finder.folders if source_of(folder) not in finder.excluded]
+        self._manifest = manifest
+        self._record = None if manifest is None else manifest.log
+        self._dry_run = dry_run
+        self.places = Places(self.home, self._record, dry_run=dry_run)
+        self.files: dict[Input, File] = {}
+        spelling = Spelling()
+        for item in (*inputs, *finder.key_inputs):
+            paths = spelling.paths_of(item.location) if item.source.startswith("/") else ()
+            url = item.location if item.is_url else None
+            self.files[item] = File(contents.get(item, ""), paths, item.source in finder.named, url)
+
+    def make_places(self, exclude: Sequence[str]) -> None:
+        """Record what the run names as places of the tag."""
+        self.places.make(self.folders, [file for file in self.files.values() if file.paths], exclude)
+        self._list_output_folder()
+
+    def find_placed(self, output: OutputFolder | None = None) -> dict[Input, Sequence[Place]]:
+        """Return the inputs that are in a place. Only an output folder that outlasts the run can say `output`."""
+        found = self.places.find(self.files.values(), self.folders, output if self.has_output_folder else None)
+        self._list_output_folder()
+        return {item: found[file] for item, file in self.files.items() if file in found} if found else {}
+
+    def note_contents(self, tagged: Collection[Input]) -> None:
+        self.places.note_contents({self.files[item] for item in tagged})
+
+    def open_choices(self, server: Server, user_id: str | None) -> Choices:
+        return Choices(
+            ServerChoices(server.client, user_id),
+            self.home,
+            self._record,
+            is_own=server.is_users_installation,
+            dry_run=self._dry_run,
+            find_paid=frozenset if self._manifest is None else cache(self._manifest.paid_contents),
+        )
+
+    def _list_output_folder(self) -> None:
+        if self._manifest is not None and self.places.is_in_use:
+            self.home.add_output_folder(self._manifest.folder)
