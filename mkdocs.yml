@@ -29,6 +29,7 @@ nav:
       - guides/customers.md
       - guides/routing.md
       - guides/without-a-key.md
+      - guides/private-documents.md
       - guides/go-live.md
   - Topics:
       - submitting.md
@@ -62,6 +63,7 @@ nav:
       - limits.md
       - reference/file-types.md
       - reference/repeated-runs.md
+      - reference/local-files.md
       - reference/routes.md
       - reference/request-fields.md
       - reference/states.md

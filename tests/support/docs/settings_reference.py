@@ -36,19 +36,9 @@ directory to share its ledger, or to this one for a ledger of its own. Trials, l
 are exempt. Sharing only the database would pay again, because the results are in the store.
 
 The directories are listed, without any key, in `~/.local/state/parsegate/data-directories`, or under `XDG_STATE_HOME`.
+That folder also remembers [which files stay local](reference/local-files.md#where-it-is-remembered).
 If you move a data directory, this check does not know its new place until you have used the key there. Each data
 directory has a `.gitignore`, because it holds secrets and documents.
-
-## Local files in other data directories
-
-`parse` and `submit` add the SHA-256 of each file that you keep local, by choice or with the tag `local-only`, to
-`local-files` beside that list. They do so only if they use the server of their own data directory, with that
-directory's `admin-token`. A dry run adds nothing. Nothing removes a hash. If the list cannot be written, the choice
-holds only in its data directory.
-
-On any server, `parse`, `submit` and `compare` record a [choice](guides/without-a-key.md#local-mode-is-remembered) of
-local mode for their listed inputs. On their data directory's server, `jobs retry` and `jobs redo` do that for the
-whole list. So such a file is uploaded only if you ask for that, or if the server already has a whole paid result of it.
 
 ## The home directory
 
