@@ -29,7 +29,7 @@ from parsegate.cli.parse.results.writer import FileFailed
 from parsegate.cli.parse.server.interface import UNFINISHED_STATES, Server
 from parsegate_client import APIError
 
-UPLOADED: Final = "It was uploaded to LlamaParse before, and the tag does not undo that."
+UPLOADED: Final = "It was uploaded to LlamaParse before, or its upload had begun. The tag does not undo that."
 MAYBE_UPLOADED: Final = "An earlier run submitted it for LlamaParse, so assume that it was uploaded before."
 MAX_NAMED_JOBS: Final = 10
 """More ids would make the advice too long to read."""
