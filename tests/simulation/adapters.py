@@ -21,6 +21,7 @@ from models.storage.store import Store
 from parsegate_local.estimates.long_sheets import detect_long_sheet
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.parser import parse_locally
+from parsegate_local.text.unstated_encoding import detect_unstated_encoding
 from tests.simulation.documents import is_counted, is_easy, length_of, page_text, selected_pages
 from tests.simulation.fibers import Fibers
 from tests.simulation.profile import Profile
@@ -220,6 +221,10 @@ class Parsers:
     def has_long_sheet(self, content: BinaryIO, filename: str) -> bool:
         """See `parsegate_local.pool.ParserPool.has_long_sheet`."""
         return detect_long_sheet(content, filename)
+
+    def has_unstated_encoding(self, content: BinaryIO, filename: str) -> bool:
+        """See `parsegate_local.pool.ParserPool.has_unstated_encoding`."""
+        return detect_unstated_encoding(content, filename)
 
     def classify(self, content: BinaryIO, *, pages: Sequence[int] | None, **_: object) -> ClassifiedPages:
         """See `parsegate_local.pool.ParserPool.classify`."""
