@@ -69,11 +69,14 @@ def limit(key: BudgetKey, credits_amount: int | None) -> None:
     set_budget(key, amount, initiator="test", now=host_now(), zone=ZONE)
 
 
-def limit_only_today(key: BudgetKey, credits_amount: int, now: datetime) -> None:
-    """Give today these credits and later days none, so that a document which needs more ends truncated."""
-    set_budget(key, Millicredits(0), initiator="test", now=now, zone=ZONE)
-    midnight = window_at(key.period, now, ZONE).ends_at
-    grant_extra(key, Millicredits(credits_amount * 1000), midnight, initiator="test", now=now, zone=ZONE)
+def limit_only_today(key: BudgetKey, credits_amount: int, now: datetime, zone: ZoneInfo) -> None:
+    """Give today these credits and later days none, so that a document which needs more ends truncated.
+
+    `zone` must be the server's, or the credits may last into its next day.
+    """
+    set_budget(key, Millicredits(0), initiator="test", now=now, zone=zone)
+    midnight = window_at(key.period, now, zone).ends_at
+    grant_extra(key, Millicredits(credits_amount * 1000), midnight, initiator="test", now=now, zone=zone)
 
 
 def reserve_credits(

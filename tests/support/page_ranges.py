@@ -24,7 +24,7 @@ def daily_budget(site, credits):
 
 
 def budget_only_today(site, credits):
-    limit_only_today(GLOBAL_DAY, credits, site.world.now())
+    limit_only_today(GLOBAL_DAY, credits, site.world.now(), site.world.services.settings.budget_timezone)
 
 
 def submit(site, content, name="book.pdf", tier="fast", options=None, **fields):

@@ -104,7 +104,7 @@ def test_pages_beyond_the_estimate_can_be_requested(world):
 
 
 def test_a_truncated_result_is_never_passed_off_as_complete(world):
-    limit_only_today(GLOBAL_DAY, 13, world.now())
+    limit_only_today(GLOBAL_DAY, 13, world.now(), world.services.settings.budget_timezone)
     first, duplicate = long_text(world), long_text(world)
     first = world.run_until(first)
     assert (first.parsed_pages, first.truncated, first.cost) == (13, True, 13_000)
