@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from domain.errors import RequestRejected
-from domain.job.coverage import inherited_pages, needed_pages
+from domain.job.coverage import inherited_pages, needed_pages, wanted_pages
 from domain.job.documents import CELL_BLOCK, PageCount
 from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
@@ -173,3 +173,15 @@ def replan_again(job: JobRow, pages: PageSet, prices: Prices, *, tier: str | Non
         return whole
     count = min(len(pages), whole.wanted)
     return PagePlan(count, count, count, whole.price, is_estimate=whole.is_estimate)
+
+
+def is_unknown_rest(job: JobRow, pages: PageSet, prices: Prices, *, tier: str) -> bool:
+    """True if a retry's `pages` are the rest of a document that is longer than estimated. Raises as `replan_pages`.
+
+    The rest is known if the request limits its pages.
+    """
+    if not job.pages_guessed:
+        return False
+    whole = replan_pages(job.pages or 1, job.page_count, tier, job.options, prices)
+    is_open_ended = len(pages) > whole.wanted
+    return is_open_ended and len(wanted_pages(job) - pages) >= whole.estimated

@@ -15,7 +15,7 @@ from domain.job.local_only import has_local_only_tag
 from domain.job.price_fields import Fields
 from domain.job.states import JobState
 from domain.money.amounts import ZERO, Millicredits, to_credits, to_usd
-from domain.money.page_limits import replan_again
+from domain.money.page_limits import is_unknown_rest, replan_again
 from domain.money.prices import Prices
 from domain.money.upper_bounds import MAY_BE_SENT_AGAIN, MayCostMore, why_job_may_cost_more
 from domain.settings import Mode, OnExhausted
@@ -47,7 +47,7 @@ class RetryQuote:
 
     Attributes:
         mode: the one that it would run in.
-        amount: None if the document's pages cannot be counted or priced yet.
+        amount: None if the document's pages cannot be counted or priced yet, or it is longer than estimated.
         fallback_note: says why the local parser may stand in for the provider.
         purchase_key: equal for retries that buy the same pages.
     """
@@ -75,7 +75,10 @@ class RetryQuoteResponse(AssumedRate):
     tier: Tier
     mode: Mode = Field(description="The mode that the new job would run in.")
     is_uploaded: bool = Field(description="False if the document would stay local, or no job would be created.")
-    credits: Number | None = Field(description="The price, in credits. Null if the pages cannot be counted yet.")
+    credits: Number | None = Field(
+        description="The price, in credits. Null if the pages cannot be counted yet, "
+        "and for the rest of a document that is longer than estimated."
+    )
     usd: Number | None = Field(description="The price, in dollars.")
     price_notes: list[str] = Field(description="What can add to the price, for people.")
     fallback_note: str | None = Field(description="Why the local parser may stand in for LlamaParse, for people.")
@@ -188,6 +191,8 @@ def _price(plan: RetryPlan, mode: Mode, prices: Prices) -> RetryQuote:
     try:
         page_plan = replan_again(job, plan.pages, prices, tier=plan.tier)
     except RequestRejected:
+        return unpriced
+    if is_unknown_rest(job, plan.pages, prices, tier=plan.tier):
         return unpriced
     pages = page_plan.wanted
     is_renewal = job.state == JobState.COMPLETED and not plan.pages

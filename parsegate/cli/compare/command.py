@@ -287,7 +287,7 @@ class _Steps:
         for line in assumed_bill_lines(earlier, prices.usd_per_credit):
             say(line)
         if unpriced := continued.count(None):
-            say(f"No quote for {count(unpriced, 'unfinished job')} whose pages could not be counted.")
+            say(f"No quote for {count(unpriced, 'unfinished job')} whose number of pages is unknown.")
         say(f"Dollars assume {prices.rate}.")
         if server is None or server.origin == Origin.LOCAL_PARSER:
             say("To compare them, set LLAMA_CLOUD_API_KEY and PARSEGATE_DAILY_BUDGET_USD, and pass -o REPORT.html.")

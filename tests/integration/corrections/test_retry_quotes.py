@@ -13,6 +13,7 @@ from models.jobs.records import get_job
 from models.tables import Job
 from tests.support.dashboard_visitor import Visitor
 from tests.support.gateway_harness import uuid_of
+from tests.support.page_ranges import budget_only_today, daily_budget
 from tests.support.provider.scenarios import advance
 from tests.support.provider.simulator_control import make_pdf
 
@@ -146,3 +147,19 @@ def test_a_file_that_the_dashboard_cannot_upload_names_the_command_that_can(site
     pages = [visitor.http.get(f"/dashboard/jobs/{job.job_id}").text for job in (withheld, paid)]
 
     assert ['id="options-help"' in page for page in pages] == [True, False]
+
+
+@pytest.mark.parametrize(("options", "credits"), [("{}", None), ('{"page_ranges": {"max_pages": 20}}', 21)])
+def test_the_rest_of_a_truncated_document_has_a_price_only_if_the_request_limits_it(site, visitor, options, credits):
+    budget_only_today(site, 39)
+    twenty_pages_estimated_at_eleven = (("x" * 1501 + "\n") * 20).encode()
+    job = site.world.run_until(submit(site, "a.txt", twenty_pages_estimated_at_eleven, options=options))
+    assert (job.parsed_pages, job.truncated) == (13, True)
+    daily_budget(site, None)
+
+    quoted = quote(site, job).json()
+    review = visitor.http.get(f"/dashboard/jobs/{job.job_id}/retry").text
+
+    assert (quoted["credits"], quoted["is_uploaded"]) == (credits, True)
+    assert ("The cost is not known" in review) == (credits is None)
+    assert site.wait(retry(site, job)["job_id"]).cost == 21_000
