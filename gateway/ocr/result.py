@@ -21,6 +21,7 @@ from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.result.artifacts import IMAGE, Artifact
 from domain.result.completeness import Completeness
+from domain.result.encoding_advice import with_current_advice
 from domain.result.image_pages import linking_pages, possible_pages
 from domain.result.lasting_warnings import lasting
 from domain.result.margins import margin_text, with_margins
@@ -163,7 +164,7 @@ class OcrResult:
 
     def _warnings_about_text(self) -> list[str]:
         """The local parser's warnings, except why it was chosen. A paid result's are mostly about other parts."""
-        warnings = self.job.warnings or ()
+        warnings = with_current_advice(self.job.warnings)
         if has_mock_pages(self.job):
             kind = local_kind_of(self.job)
             return [warning for warning in warnings if kind is None or warning != kind.warning]

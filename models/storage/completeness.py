@@ -9,6 +9,7 @@ from domain.job.coverage import has_readable_result, is_word_or_slides, remainin
 from domain.job.page_sets import PageSet
 from domain.job.states import JobState, Provenance
 from domain.result.completeness import Completeness, completeness
+from domain.result.encoding_advice import with_current_advice
 from domain.result.page_warnings import picture_slides_warning
 from domain.result.provider_encoding import PROVIDER_ENCODING_WARNING, has_encoding_of_provider
 from models.db.database import reading
@@ -36,7 +37,7 @@ def _completeness(job: Job, failed_count: int) -> Completeness:
     if not has_readable_result(job):
         return completeness(truncated=False, parsed_pages=None, failed_pages=0)
     failed_pages = job.failed_pages or failed_count
-    warnings = list(job.warnings or ())
+    warnings = with_current_advice(job.warnings)
     if job.failed_pages and _failed_locally(job) and is_word_or_slides(job):
         # Releases up to 0.15 stored a slide with only pictures as failed. No other page of such a file can fail.
         warnings.append(picture_slides_warning(job.failed_pages))

@@ -14,6 +14,7 @@ import webencodings
 from bs4.dammit import EncodingDetector
 
 from domain.errors import DocumentRefused
+from domain.result.encoding_advice import GUESS_ADVICE
 from domain.wire.charsets import codec_name
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.file_types.file_kind import detect_bomless_utf16, has_few_controls, marked_encoding
@@ -46,10 +47,6 @@ _WIDE: Final = ("utf-16", "utf-32")
 _NON_ASCII_CHARACTER: Final = re.compile(r"[^\x00-\x7f]")
 _WEB_LABELS: Final = {"cp932": "shift_jis", "cp949": "euc-kr", "gb18030": "gbk", "mac-roman": "macintosh"}
 """The names that users give, for the codecs whose own names do not lead to them."""
-_GUESS_ADVICE: Final = (
-    "If letters or signs are wrong, save the file as UTF-8, or state its encoding with --encoding or under Encoding in "
-    "the dashboard's Upload. The table under Encodings in docs/reference/file-types.md says which to choose."
-)
 
 
 @dataclass
@@ -200,7 +197,7 @@ def _describe_guess(encoding: str, stated: Sequence[str | None]) -> str:
     sentences = [f"The text's encoding is uncertain, and was assumed to be {_display_name(encoding)}."]
     for unfitting in dict.fromkeys(filter(None, map(codec_name, stated))):
         sentences.append(f"The stated encoding, {_display_name(unfitting)}, does not fit the text, and was not used.")
-    return " ".join([*sentences, _GUESS_ADVICE])
+    return " ".join([*sentences, GUESS_ADVICE])
 
 
 def _try_decode(raw: bytes, encoding: str) -> str | None:

@@ -9,6 +9,7 @@ from threading import Thread
 
 import pytest
 
+from domain.result.encoding_advice import GUESS_ADVICE
 from domain.result.provider_encoding import PROVIDER_ENCODING_WARNING
 from domain.settings import Routing
 from models.tables import Job
@@ -62,6 +63,21 @@ def test_it_renews_only_the_guessed_file_and_a_later_run_keeps_that(site):
     assert parse(site, *LOCAL) == []
     assert NAMES in result()
     assert len(site.jobs()) <= jobs + 1
+
+
+def test_a_stored_warning_no_longer_suggests_windows_1252(site):
+    parse(site, *LOCAL)
+    guess = "The text's encoding is uncertain, and was assumed to be windows-1250 (cp1250)."
+    advice_of_0_15 = (
+        "If letters or signs are wrong, state the encoding, as in --encoding windows-1252 or under Encoding in "
+        "the dashboard's Upload, or save the file as UTF-8."
+    )
+    Job.update(warnings=[f"{guess} {advice_of_0_15}"]).execute()
+
+    output = site.run("parse", "in", "-o", "out", *LOCAL).output
+
+    assert f"{guess} {GUESS_ADVICE}" in output
+    assert "windows-1252" not in output
 
 
 def test_a_wrong_name_can_be_corrected(site):
