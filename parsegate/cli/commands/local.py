@@ -6,6 +6,7 @@ import os
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -70,19 +71,25 @@ def remove_places(paths: Sequence[str], output: Path | None) -> None:
     """
     home = HomeLog()
     places = _read_places(home, output)
-    origins = {_find_place(path, places).origin for path in paths}
+    named = [_find_place(path, places) for path in paths]
+    origins = {place.origin for place in named}
+    real_paths = {os.path.realpath(place.path) for place in named}
+    related = [place for place in places.values() if place.origin in origins]
+    removed = {place.path: place for place in related if not _is_other_folder(place, real_paths)}
     now_ns = time.time_ns()
-    removed = [place for place in places.values() if place.origin in origins]
-    home.save_places(ended(place, now_ns) for place in removed)
+    # An end covers every earlier place with its origin, so those that remain are tagged again after it.
+    changes = [replace(place, time_ns=now_ns + 1) for place in related if place.path not in removed]
+    changes += [ended(place, now_ns) for place in removed.values()]
+    home.save_places(changes)
     if home.has_failed_to_write and (output is None or any(place.is_on for place in home.places_from(origins))):
         raise StoreUnavailable(f"{NO_HOME} Nothing was removed.")
     for folder in [*home.output_folders(), *filter(None, [output])]:
-        _end_in_output_folder(folder, origins, now_ns)
-    for place in removed:
+        _change_output_folder(folder, changes)
+    for place in removed.values():
         if not _has_left(place):
             click.echo(printable(f"removed   {shorten(place.path)}"))
     click.echo("Files that were already parsed keep their tag.")
-    _note_overlaps(removed, [place for place in places.values() if place.origin not in origins])
+    _note_overlaps(removed, [place for place in places.values() if place.path not in removed])
 
 
 def _read_places(home: HomeLog, output: Path | None) -> dict[str, Place]:
@@ -101,12 +108,13 @@ def _opening_log(folder: Path, *, may_write: bool = False) -> Iterator[LocalLog]
         yield manifest.log
 
 
-def _end_in_output_folder(folder: Path, origins: Collection[str], now_ns: int) -> None:
+def _change_output_folder(folder: Path, changes: Collection[Place]) -> None:
     """The folder may next be used with another home directory. With this one, a run would end the places there."""
     try:
         if (folder / STATE_FOLDER).is_dir():
             with _opening_log(folder, may_write=True) as log:
-                log.save_places([ended(place, now_ns) for place in log.places_from(origins)])
+                origins = {place.origin for place in log.places_from({place.origin for place in changes})}
+                log.save_places(place for place in changes if place.origin in origins)
     except StoreUnavailable as error:
         click.echo(printable(f"warning: {error} It learns of this at your next run."), err=True)
 
@@ -126,12 +134,17 @@ def _find_place(path: str, places: Mapping[str, Place]) -> Place:
     raise RequestRejected(printable(f"{path} {problem}. Nothing was removed."))
 
 
+def _is_other_folder(place: Place, real_paths: Collection[str]) -> bool:
+    """Whether a place is a folder of its own, such as a copy, and no former path or other spelling of a removed one."""
+    return place.is_folder and os.path.isdir(place.path) and os.path.realpath(place.path) not in real_paths
+
+
 def _has_left(place: Place) -> bool:
     return place.has_moved and not os.path.isdir(place.path)
 
 
-def _note_overlaps(removed: Collection[Place], remaining: Collection[Place]) -> None:
-    paths = {place.path for place in removed}
+def _note_overlaps(paths: Collection[str], remaining: Collection[Place]) -> None:
+    """Say which places remain below or above the removed `paths`."""
     if any(is_within(place.path, paths) for place in remaining):
         click.echo("Other places below it remain. See 'parsegate local list'.")
     for place in remaining:

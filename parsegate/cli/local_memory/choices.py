@@ -5,6 +5,14 @@ server knows contents, an output folder's log knows both, and so does the home d
 
 Only a run on the user's own installation writes to the home directory. Any other server or token may be another
 tenant's, whose choices must not bind this user's other work. The ends that such a run makes are kept by its server.
+
+A content is chosen if the server says so, or if the latest mark in the logs does and the server has neither a whole
+paid result nor a later end. A path passes its choice to each new content, until one of these ends it:
+
+1. A run with ``--upload-local`` or ``--mode real`` has the path as an input, and writes that to its logs.
+2. Such a run used other logs, or another mount point. The server then has an end for the file's name and content.
+3. Such a run has ended the choice for the path's last content, and the path no longer exists.
+4. That content was bought in another way, such as a redo.
 """
 
 from __future__ import annotations
@@ -103,6 +111,7 @@ class Choices:
         paths = {path_key(path): file.content for file in files for path in file.paths}
         ended = (key for key in paths if not self._marks.get(key, _UNDATED).is_on)
         self._save({key: Mark(True, self._start_ns, paths[key]) for key in ended}, at_home=False)
+        self._follow_moves([file for file in files if self._lasting_paths.keys().isdisjoint(file.paths)])
 
     def choose(self, files: Collection[File], *, with_paths: bool) -> list[File]:
         """Put a new choice in the logs. Return the files that it does not cover, because they have a paid result.
@@ -155,7 +164,17 @@ class Choices:
                 name_keys |= {_name_key(path, content) for content in versions if content}
         if not self._dry_run:
             self.server.end((contents | name_keys) - {""})
+        for log in self._logs:
+            paths.update(log.missing_paths(contents))
         self._save(dict.fromkeys((contents | paths) - {""}, Mark(False, self._start_ns)))
+
+    def _follow_moves(self, files: Collection[File]) -> None:
+        """Give the home directory the new paths of the chosen files that have moved."""
+        if self._home is None:
+            return
+        moved = {mark.content: mark for mark in self._home.missing_paths({file.content for file in files}).values()}
+        arrived = (file for file in files if file.content in moved)
+        self._home.save_marks({path_key(path): moved[file.content] for file in arrived for path in file.paths})
 
     def _find_contents(self, contents: Collection[str]) -> None:
         for content, chosen_ns in self.server.chosen_ns.items():
@@ -181,7 +200,7 @@ class Choices:
         changes = {}
         for path, mark in marks.items():
             is_bought = mark.content in paid or mark.content in self.server.bought
-            # A run that ended the content's choice has ended those of its own paths. This may be a copy's.
+            # If a run with the flag bought it, that run has ended its own paths. A copy's path keeps its choice.
             is_over = is_bought and (self._end_of(mark.content) or 0) <= mark.time_ns
             if is_over or (path in doubts and self._was_ended(path, mark, current)):
                 changes[path_key(path)] = Mark(False, mark.time_ns)
@@ -249,7 +268,7 @@ class Choices:
 
 
 def _latest(*marks: Mark) -> Mark:
-    """Of two marks with the same time, an end was derived from the other."""
+    """An end wins a tie, because `_follow_paths` gives an end the time of the choice that it ends."""
     return max(sorted(marks, key=attrgetter("is_on")), key=attrgetter("time_ns"))
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
@@ -11,6 +12,7 @@ SCHEMA: Final = """
     CREATE TABLE IF NOT EXISTS choices (
         key TEXT PRIMARY KEY, is_on INTEGER, time_ns INTEGER, content TEXT
     ) WITHOUT ROWID;
+    CREATE INDEX IF NOT EXISTS choices_by_content ON choices (content);
     CREATE TABLE IF NOT EXISTS places (
         key TEXT PRIMARY KEY, origin TEXT, is_folder INTEGER, is_on INTEGER, time_ns INTEGER, details TEXT
     );
@@ -90,6 +92,12 @@ class LocalLog:
     def marks(self, keys: Collection[str]) -> dict[str, Mark]:
         rows = self._find("choices", "key", keys)
         return {key: Mark(bool(is_on), time_ns, content) for key, is_on, time_ns, content in rows}
+
+    def missing_paths(self, contents: Collection[str]) -> dict[str, Mark]:
+        """The marks of the chosen paths that last had one of these contents, and no longer exist."""
+        rows = self._find("choices", "content", filter(None, contents)) if contents else []
+        marks = {key: Mark(bool(is_on), time_ns, content) for key, is_on, time_ns, content in rows}
+        return {key: mark for key, mark in marks.items() if mark.is_on and not os.path.lexists(json.loads(key))}
 
     def chosen_contents(self) -> set[str]:
         return {key for (key,) in self._read("SELECT key FROM choices WHERE is_on AND key NOT LIKE '\"%'")}

@@ -41,11 +41,16 @@ class PlaceMoves:
         Args:
             is_recorded: the output folder has the place, so the command probably reads the same drive as before.
         """
-        if not os.path.isdir(place.path) or (is_recorded and not self._list(place.path)):
-            return self._with_its_files(place) or (self._with_its_name(place) if is_recorded else None)
-        folder = self._with_its_name(place) if is_recorded else None
+        is_missing = not os.path.isdir(place.path)
+        may_be_unmounted = is_recorded and not self._list(place.path)
+        if (is_missing or may_be_unmounted) and (folder := self._with_its_files(place)):
+            return folder
+        folder = self._with_its_name(place) if is_recorded and not is_within(place.path, self._named) else None
         if folder is None or self._output is None:
             return None
+        if is_missing:
+            has_drive_gone = not self._list(os.path.dirname(place.path)) or folder in self._named
+            return folder if has_drive_gone else None
         # The place is still there, so only a copy of its drive takes it along.
         is_copy = self._output.was_copied_along(f"{place.path}/", f"{folder}/") or self._has_its_files(folder, place)
         return folder if is_copy else None

@@ -100,6 +100,11 @@ class Places:
         self._save(seen)
 
     @property
+    def gone_from_record(self) -> list[Place]:
+        """Those of `gone` that the output folder had."""
+        return [place for place in self.gone if place.path in self._recorded]
+
+    @property
     def is_in_use(self) -> bool:
         """Whether the command has saved a place."""
         return bool(self.made or self._in_view or self._found) and not self._dry_run

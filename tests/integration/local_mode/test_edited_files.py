@@ -137,3 +137,16 @@ def test_a_json_line_says_why_its_file_was_kept_local(own_site):
             "in/hr/tagged.pdf": (True, True),
             "in/bought.pdf": (False, False),
         }
+
+
+def test_a_moved_file_that_a_run_has_seen_stays_local_when_it_is_edited(own_site):
+    write("a.pdf")
+    own_site.command("parse", "a.pdf", LOCAL)
+    Path("in").mkdir()
+    Path("a.pdf").rename("in/wages.pdf")
+    own_site.parse()
+
+    write("in/wages.pdf")
+    own_site.command("parse", "in/wages.pdf")
+
+    own_site.assert_nothing_was_sent()

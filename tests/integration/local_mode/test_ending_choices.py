@@ -178,3 +178,15 @@ def test_the_choice_for_a_url_ends(site):
         site.command("parse", url, "-o", "out")
 
     site.assert_bought(content)
+
+
+def test_the_former_path_of_a_renamed_file_is_not_chosen_after_the_end(own_site):
+    write("in/a.pdf")
+    own_site.command("parse", "in", "-o", "trial", LOCAL)
+    Path("in/a.pdf").rename("in/a-2026.pdf")
+    own_site.parse(*GO_LIVE)
+
+    new = write("in/a.pdf")
+    own_site.command("parse", "in/a.pdf")
+
+    own_site.assert_bought(new)

@@ -276,3 +276,43 @@ def test_a_name_that_is_not_utf_8_makes_a_place(site):
 
     site.assert_nothing_was_sent()
     assert places(site) == [folder]
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_a_folder_of_the_same_name_elsewhere_on_the_drive_is_no_place(site, is_deleted):
+    Path("in/hr/inbox").mkdir(parents=True)
+    Path("in/hr/other").mkdir()
+    site.command("parse", "in/hr/inbox", "-o", "out", TAG)
+    if is_deleted:
+        Path("in/hr/inbox").rmdir()
+    offer = write("in/sales/inbox/offer.pdf")
+
+    site.command("parse", "in/sales", "-o", "out")
+
+    site.assert_bought(offer)
+
+
+def test_a_place_that_goes_before_any_run_saw_its_files_keeps_that_runs_new_files_local(site):
+    Path("in/hr").mkdir(parents=True)
+    site.command("parse", "in/hr", "-o", "out", TAG)
+    write("in/hr/wages.pdf")
+    Path("in/hr").rename("in/people")
+    assert "has gone" in site.parse("--upload-local").output
+
+    later = write("in/later.pdf")
+    site.parse()
+
+    site.assert_bought(later)
+
+
+def test_removing_the_copy_of_a_place_leaves_the_original(hr):
+    shutil.copytree("in", "copy")
+    hr.command("parse", "copy", "-o", "out")
+    assert places(hr) == ["copy/hr", "in/hr"]
+
+    hr.command("local", "remove", "copy/hr")
+    write("in/hr/d.pdf")
+    hr.parse()
+
+    assert places(hr) == ["in/hr"]
+    hr.assert_nothing_was_sent()

@@ -29,7 +29,7 @@ class LocalChoices:
     Attributes:
         memory: must be asked about the inputs and the `recorded` contents, before `find`.
         recorded: the last content of each chosen path in the record, unless that is a file outside this run.
-        already_paid: how many inputs this run's choice does not cover, because they have a paid result.
+        already_paid: the inputs that this run's choice does not cover, because they have a paid result.
     """
 
     def __init__(
@@ -42,7 +42,7 @@ class LocalChoices:
         user_id: str | None,
     ) -> None:
         self.memory = memory.open_choices(server, user_id)
-        self.already_paid = 0
+        self.already_paid: list[Input] = []
         self._manifest = manifest
         self._record = manifest.local_choices
         self._mode = server.mode
@@ -81,7 +81,8 @@ class LocalChoices:
                 unpaid.append(item)
         if self._mode.is_local_by_choice:
             files = [self._files[item] for item in chosen]
-            self.already_paid = len(self.memory.choose(files, with_paths=self._mode.given is Mode.LOCAL))
+            uncovered = set(self.memory.choose(files, with_paths=self._mode.given is Mode.LOCAL))
+            self.already_paid = [item for item in chosen if self._files[item] in uncovered]
             self.memory.tell_server(map(self._content, filter(self._server_needs, unpaid)))
         elif not self._mode.uploads_local:
             self.memory.share([self._files[item] for item in unpaid])

@@ -14,6 +14,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
 
+from parsegate.cli.local_memory.log import Place
 from parsegate.cli.parse.drive.comparison import Comparison
 from parsegate.cli.parse.drive.named_folders import folders_above
 from parsegate.cli.parse.drive.successors import Successors, bare_name
@@ -57,7 +58,8 @@ class _Search:
 class LocalGuesses:
     """The inputs of one run that stay local by this guess."""
 
-    def __init__(self, manifest: Manifest, drive: Comparison) -> None:
+    def __init__(self, manifest: Manifest, drive: Comparison, gone_places: Collection[Place]) -> None:
+        self._gone_places = gone_places
         self._manifest = manifest
         self._record = manifest.local_guesses
         self._drive = drive
@@ -117,6 +119,12 @@ class LocalGuesses:
         """A run that could read nothing, as when the drive is not mounted, leaves the search to the next."""
         if not self._drive.contents:
             return
+        for place in self._gone_places:
+            # No run has seen a file there, so none can be missed. Files may have been saved there all the same.
+            key = f"{place.path}/{place.time_ns}"
+            if not place.sample and key not in self._noticed and self._drive.named.contains(key):
+                self._progress[key] = None
+                yield _Search(name=None, is_for_choice=False, is_for_tag=True)
         for files in (self._manifest.local_only, self._manifest.local_choices, self._record):
             absent = files.paths() - self._drive.named.paths.keys()
             unsettled = (source for source in absent if self._noticed.get(source, 0) is not None)

@@ -83,22 +83,25 @@ class KeptLocal:
         is_at_home = has_flag and server.is_users_installation and not self.memory.home.has_failed_to_write
         has_output_folder = self.memory.has_output_folder
         note = self.report.note
-        if number and server.mode.is_local:
+        if has_flag:
+            number -= sum(not self._choices.has_paid_result(item) for item in self._choices.already_paid)
+        if number > 0 and server.mode.is_local:
             note(notes.describe_choice(number, covers_edits=has_output_folder or is_at_home))
-        elif number:
+        elif number > 0:
             note(notes.describe_kept(number))
         if not has_flag:
             return
-        if number and not is_at_home and not self.dry_run:
+        if number > 0 and not is_at_home and not self.dry_run:
             note(notes.describe_reach(is_own=server.is_users_installation, has_output_folder=has_output_folder))
         if self._choices.already_paid:
-            note(notes.describe_paid(self._choices.already_paid))
+            note(notes.describe_paid(len(self._choices.already_paid)))
         if self.memory.folders:
             note(notes.NEW_FILES)
 
     def _guess(self, server: Server, chosen: Collection[Input]) -> set[Input]:
         guessed = set()
-        found = LocalGuesses(self.manifest, self.drive).find(self.local_only.inputs, set(chosen))
+        guesses = LocalGuesses(self.manifest, self.drive, self.memory.places.gone_from_record)
+        found = guesses.find(self.local_only.inputs, set(chosen))
         for item in self.versions.keys() & found:
             if self._choices.has_paid_result(item):
                 self.manifest.forget_guess(item.source, self._content(item))
