@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping
-from itertools import dropwhile
 from typing import Any, Final
 
 from domain.job.states import FROM_PROVIDER
@@ -130,9 +129,9 @@ def _split_at_headings(paragraph: str) -> Iterator[str]:
 
 
 def _joined(lines: list[str]) -> Iterator[str]:
-    """Yield the lines beside a heading as a block, if they have any content."""
-    if block := "\n".join(dropwhile(str.isspace, lines)):
-        yield block
+    """Yield the lines beside a heading as a block, if there are any."""
+    if lines:
+        yield "\n".join(lines)
 
 
 def _literal_end(line: str) -> str:
@@ -161,7 +160,7 @@ def _paragraphs(markdown: str) -> Iterator[str]:
             end = ""
         if line.strip() == _END_OF_LIST and not end:
             continue
-        if line or end:
+        if line.strip(" \t") or end:
             block.append(line)
         elif block:
             yield "\n".join(block)

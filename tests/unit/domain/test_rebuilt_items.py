@@ -52,6 +52,13 @@ def test_only_a_heading_line_outside_code_is_a_heading(block):
     assert [item["md"] for item in items(f"# Before\n{block}\n# After")] == ["# Before", block, "# After"]
 
 
+@pytest.mark.parametrize("blank", ["  ", "\t"])
+def test_a_line_of_spaces_is_blank_except_in_code(blank):
+    blocks = ["Rates:", "| Grade | Rate |\n|---|---|\n| A | 20 |", f"```\na\n{blank}\nb\n```"]
+    found = items(f"\n{blank}\n".join(blocks))
+    assert [(item["type"], item["md"]) for item in found] == list(zip(["text", "table", "code"], blocks, strict=True))
+
+
 def test_front_matter_has_no_headings():
     front_matter = "---\ntitle: Demo\n# draft: true\n---"
     found = items(f"{front_matter}\n# Heading\n \nText.")
