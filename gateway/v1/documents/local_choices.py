@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Annotated
 from uuid import uuid4
 
 import falcon.asgi
-from pydantic import AwareDatetime, BaseModel, Field
+from pydantic import AfterValidator, BaseModel, Field
 
+from domain.clock import format_utc, parse_utc
 from domain.ids import CallerId
 from domain.job.submission import ShortText, Submission
 from domain.reach import Reach
@@ -14,6 +16,7 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json, validate_object
 from gateway.http.responses import JobId, ResponseModel
+from gateway.http.text_formats import TimeText
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
@@ -22,6 +25,13 @@ from gateway.v1.documents.submission import SubmissionValidator
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.choice_histories import end_choices, record_choices
 from models.jobs.local_only import find_unsent_uploads
+
+
+def _in_utc(text: str) -> str:
+    try:
+        return format_utc(parse_utc(text))
+    except OverflowError:
+        raise ValueError("the time is out of range") from None
 
 
 class LocalChoicesRequest(BaseModel, extra="forbid"):
@@ -35,7 +45,9 @@ class LocalChoicesRequest(BaseModel, extra="forbid"):
 class EndLocalChoicesRequest(LocalChoicesRequest):
     """The files that may be uploaded again."""
 
-    chosen_before: AwareDatetime | None = Field(None, description="A later choice lasts. Defaults to now.")
+    chosen_before: Annotated[TimeText, AfterValidator(_in_utc)] | None = Field(
+        None, description="A later choice lasts. Defaults to now."
+    )
 
 
 class LocalChoicesResponse(ResponseModel):
@@ -106,7 +118,7 @@ class EndLocalChoices(_ChoicesResource):
         owner = self._find_owner(req, request)
         ender = Reach(owner.tenant, owner.user_uuid, bearer_of(req).is_private)
         now = self._clock()
-        ended_at = min(now, request.chosen_before or now)
+        ended_at = now if request.chosen_before is None else min(now, parse_utc(request.chosen_before))
         hashes = set(request.sha256)
         await run_in(self._pool, end_choices, hashes, ender, ended_at)
         resp.media = EndLocalChoicesResponse(recorded=len(hashes))

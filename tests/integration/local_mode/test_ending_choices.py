@@ -190,3 +190,9 @@ def test_the_former_path_of_a_renamed_file_is_not_chosen_after_the_end(own_site)
     own_site.command("parse", "in/a.pdf")
 
     own_site.assert_bought(new)
+
+
+@pytest.mark.parametrize("time", [0, "0", "2027-01-01T00:00:00", "0001-01-01T00:00:00+01:00"])
+def test_an_end_with_an_invalid_time_is_refused(site, time):
+    body = {"sha256": [write("a.pdf")], "chosen_before": time}
+    assert site.http.post("/v1/local-choices/end", json=body).status_code == 422
