@@ -100,3 +100,23 @@ def test_waiting_jobs_are_continued_or_cancelled(installation):
 
     assert "1 parsed, 1 unchanged" in installation.run(*PARSE, "--exclude", f"{excluded}.pdf")
     assert installation.billed_pages() == 4
+
+
+@pytest.mark.parametrize("release", ["86abaa42"], indirect=True)
+def test_the_choices_tags_and_guesses_of_0_15_hold_until_a_run_lifts_them(installation):
+    write("chosen", "tagged", "gone")
+    installation.run_release("parse", "in/tagged.pdf", "in/gone.pdf", *PARSE[2:], "--tag", "local-only")
+    installation.run_release(*PARSE, "--mode", "local")
+    Path("in/gone.pdf").unlink()
+    write("guessed")
+    installation.run_release(*PARSE)
+
+    installation.run(*PARSE)
+    installation.run("parse", "in/chosen.pdf", PARSEGATE_DATA_DIR="other-data", PARSEGATE_DATABASE_URL="")
+    assert installation.billed_pages() == 0
+    assert "no places" in installation.run("local", "list", "-o", "out")
+
+    installation.run(*PARSE, "--upload-local")
+    assert installation.billed_pages() == 2
+    installation.run("parse", "in/guessed.pdf", *PARSE[2:], "--upload-local")
+    assert installation.billed_pages() == 4
