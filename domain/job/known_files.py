@@ -45,6 +45,6 @@ def restricted_fields(fields: Mapping[str, Any], restriction: Restriction | None
     """A submission's fields, with those that make the server obey the restriction."""
     if restriction is Restriction.TAG:
         return {**fields, "tags": with_local_only_tag(fields.get("tags", ()))}
-    if restriction is Restriction.CHOICE:
-        return {**fields, "keep_local": True}
+    if restriction is Restriction.CHOICE and fields.get("keep_local") is not True:
+        return {**fields, "keep_local": True, "inherits_choice": True}
     return dict(fields)

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from domain.errors import RequestConflict, RequestRejected
-from domain.job.callers import Caller
 from domain.settings import Mode
 
 MODE_CONFLICTS: Final = frozenset({"not_local", "stays_local"})
@@ -35,16 +34,22 @@ class EffectiveMode:
 
 @dataclass(frozen=True, kw_only=True)
 class LocalFlags:
-    """What a submission or a retry says about local mode. `Submission` describes the first three flags.
+    """What a submission or a retry says about local mode. `Submission` describes the first four flags.
 
     Attributes:
         repeats_mode: an admin's retry names the job's mode, and so asks for the provider again.
     """
 
     keep_local: bool = False
+    inherits_choice: bool = False
     only_if_local: bool = False
     upload_local: bool = False
     repeats_mode: bool = False
+
+    @property
+    def is_own_choice(self) -> bool:
+        """Whether the request itself chooses local mode."""
+        return self.keep_local and not self.inherits_choice
 
     def check(self, mode: Mode | None = None) -> None:
         """Raise `RequestRejected` if the flags contradict each other, or the request's `mode`."""
@@ -72,21 +77,17 @@ LOCAL_ONCE: Final = JobMode(Mode.LOCAL)
 """The job stays local, but that is no choice: its retry, a redo or a later run may upload the file."""
 
 
-def choose_job_mode(
-    requested: Mode | None, flags: LocalFlags, active: EffectiveMode, caller: Caller = Caller.OTHER
-) -> JobMode:
+def choose_job_mode(requested: Mode | None, flags: LocalFlags, active: EffectiveMode) -> JobMode:
     """Decide the mode of a new job that no earlier choice binds.
 
     Raises:
         RequestConflict: the request has `only_if_local`, and the job would go to the provider.
     """
-    # Under a switch, `parse` sends `keep_local` for every file. It reports a choice of its own separately.
-    is_own_choice = flags.keep_local and caller is not Caller.COMMAND
-    if requested is None and active.is_local_by_switch and not is_own_choice:
-        return STILL_LOCAL
-    follows_choice = requested is None and active.is_local_by_choice
-    if flags.keep_local or requested is Mode.LOCAL or follows_choice:
+    if requested is Mode.LOCAL or flags.is_own_choice:
         return KEPT_LOCAL
+    if flags.keep_local or (requested is None and active.is_local_by_choice):
+        is_local_by_setting = active.is_local_by_choice and not active.is_local_by_switch
+        return KEPT_LOCAL if is_local_by_setting else STILL_LOCAL
     if not flags.only_if_local:
         return JobMode(requested)
     if (requested or active.mode) is not Mode.LOCAL:

@@ -25,7 +25,7 @@ _SUBMISSION_FIELDS: Final = {
     "configuration",
     "dry_run",
 }
-_LOCAL_FIELDS: Final = {"keep_local", "only_if_local", "upload_local", "documents_only"}
+_LOCAL_FIELDS: Final = {"keep_local", "inherits_choice", "only_if_local", "upload_local", "documents_only"}
 _DOCUMENT_FIELDS: Final = {"file", "file_id", "source", "source_url", "input_url"}
 _PAGE_FIELDS: Final = {"pages", "max_pages", "target_pages"}
 _READER_FIELDS: Final = {

@@ -60,7 +60,8 @@ CallbackText = Annotated[
 
 _NOT_IN_FINGERPRINT: Final = {
     *("document_id", "correlation_id"),
-    *("keep_local", "only_if_local", "upload_local", "documents_only", "default_routing", "encoding"),
+    *("keep_local", "inherits_choice", "only_if_local", "upload_local"),
+    *("documents_only", "default_routing", "encoding"),
 }
 """A repeat may differ in these. The commands add some by themselves, which must not make a repeat a conflict."""
 _EXTENSION = re.compile(r"[a-z0-9]{1,10}")
@@ -95,6 +96,8 @@ class Submission(BaseModel):
             parser uses it instead of a guess. It does not change what LlamaParse reads.
         callback_url: the URL that receives this document's events.
         keep_local: choose local mode. Unlike `mode`, it does not make a repeated request a different one.
+        inherits_choice: with `keep_local`, the request only follows an earlier choice or a switch to local mode. So
+            it does not stop the review that buys documents after that switch. The commands set it.
         only_if_local: refuse the submission unless the server is in local mode, and keep the job local if it is.
         upload_local: if this repeats a document that was parsed in local mode, retry it with LlamaParse.
         documents_only: in any mode, do not upload a private key, text that holds one, JSON, a sheet that the provider
@@ -124,6 +127,7 @@ class Submission(BaseModel):
     default_routing: Annotated[Routing | None, spelled_as(Routing)] = None
     encoding: Annotated[ShortText, AfterValidator(known_encoding)] | None = None
     keep_local: bool = Field(default=False, strict=True)
+    inherits_choice: bool = Field(default=False, strict=True)
     only_if_local: bool = Field(default=False, strict=True)
     upload_local: bool = Field(default=False, strict=True)
     documents_only: bool = Field(default=False, strict=True)
@@ -174,7 +178,12 @@ class Submission(BaseModel):
     @property
     def local_flags(self) -> LocalFlags:
         """What it says about local mode, besides `mode`."""
-        return LocalFlags(keep_local=self.keep_local, only_if_local=self.only_if_local, upload_local=self.upload_local)
+        return LocalFlags(
+            keep_local=self.keep_local,
+            inherits_choice=self.inherits_choice,
+            only_if_local=self.only_if_local,
+            upload_local=self.upload_local,
+        )
 
     @property
     def effective_routing(self) -> Routing:

@@ -26,7 +26,7 @@ from domain.reach import Reach
 from domain.settings import Mode
 from models.admin.runtime_settings import read_flags
 from models.db.database import reading
-from models.jobs.choice_histories import NEVER, find_kept_contents, read_histories, record_choices
+from models.jobs.choice_histories import NEVER, find_kept_contents, read_histories, record_choices, source_key
 from models.jobs.corrections import of_same_submission
 from models.jobs.local_only import (
     find_tagged_contents,
@@ -43,6 +43,16 @@ def record_replaced_choice(last: Job, now: datetime) -> None:
         record_choices([document.content_sha256], document.tenant, document.user_id, now)
 
 
+def record_repeated_choice(last: Job, now: datetime) -> None:
+    """Keep the choice of a request that gets no job of its own, because it repeats a document that a switch took."""
+    document = last.document
+    key = document.content_sha256
+    if key is None and document.source is not None:
+        key = source_key(document.source)
+    if key is not None and find_taken_job(last) is not None:
+        record_choices([key], document.tenant, document.user_id, now)
+
+
 def find_known_files(hashes: Sequence[str], reach: Reach) -> KnownFiles:
     """The tags and choices within reach for the files with these SHA-256 hashes."""
     return KnownFiles(find_tagged_contents(hashes, reach), find_kept_contents(hashes, reach))
@@ -55,7 +65,7 @@ def mode_for_retry(job: Job, last: Job, flags: LocalFlags, active: EffectiveMode
         RequestConflict: a switch to local mode has stopped the job, or the retry cannot do what `flags` ask for.
     """
     if flags.keep_local:
-        return KEPT_LOCAL
+        return choose_job_mode(None, flags, active)
     switch = read_flags().local_switch
     last_with_mode = last if last.mode in PROVIDER_MODES else job
     if switch is not None and switch.stops(last_with_mode) and not flags.repeats_mode:

@@ -24,7 +24,7 @@ from models.admin.runtime_settings import mode_of_process
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import is_postgres, reading, transaction, writing
 from models.jobs.corrections import Corrects, find_replaced_job, replace_submission, why_not_correctable
-from models.jobs.local_choices import record_replaced_choice
+from models.jobs.local_choices import record_repeated_choice, record_replaced_choice
 from models.jobs.local_only import protect_document
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import create_first_job, create_job
@@ -116,6 +116,8 @@ def accept_submission(
             if has_local_only_tag(submission.tags):
                 protect_document(last, initiator=initiator, now=now)
             if repeated is not None:
+                if submission.mode is Mode.LOCAL or submission.local_flags.is_own_choice:
+                    record_repeated_choice(last, now)
                 return Accepted(get_snapshot(repeated.job_id), created=False)
             counted_bytes = last.document.counted_bytes
             document_columns["pending_sha256"] = content_sha256
@@ -210,7 +212,7 @@ def _job_columns(submission: Submission, document_id: UUID) -> dict[str, Any]:
 def _mode_of_new_job(submission: Submission) -> JobMode:
     """The mode is read without a cache, so that a switch binds the very next submission."""
     active = mode_of_process(submission.receiver_settings)
-    return choose_job_mode(submission.mode, submission.local_flags, active, caller_of(submission.correlation_id))
+    return choose_job_mode(submission.mode, submission.local_flags, active)
 
 
 def _lock_latest_job(document_id: UUID, submission: Submission) -> Job:

@@ -115,7 +115,12 @@ class CommandMode:
         """What each submission says, so that no switch on the server overrides a choice."""
         if self.given is not None:
             return {"mode": self.given.value}
-        return {"keep_local": True} if self.is_local_by_choice else {}
+        return self.keep_local_fields if self.is_local_by_choice else {}
+
+    @property
+    def keep_local_fields(self) -> dict[str, Any]:
+        """What keeps a submission or a retry local, and says whether this command chose that."""
+        return {"keep_local": True, "inherits_choice": not self.is_own_choice}
 
 
 def is_users_installation(settings: Settings) -> bool:

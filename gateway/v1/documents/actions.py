@@ -41,7 +41,7 @@ from models.jobs.records import latest_job
 from models.jobs.redo import create_retry
 from models.tables import Job
 
-_FLAGS: Final = ("upload_local", "keep_local", "only_if_local")
+_FLAGS: Final = ("upload_local", "keep_local", "inherits_choice", "only_if_local")
 ONLY_THE_TIER: Final = (
     "A retry can change only the tier. To change the file or options, submit the document again: with the same "
     "document_id if it has no result, or else with a new one."
@@ -56,6 +56,9 @@ class RetryRequest(BaseModel):
         False, description="Upload the document although local mode was chosen for it, and replace its local pages."
     )
     keep_local: bool = Field(False, description="Choose local mode for the new job.")
+    inherits_choice: bool = Field(
+        False, description="With `keep_local`, the retry only follows an earlier choice or a switch to local mode."
+    )
     only_if_local: bool = Field(False, description="Refuse the retry unless it is local, and keep it local if it is.")
     mode: str | None = Field(
         None,

@@ -94,7 +94,7 @@ def plan_submissions(
     _tag_placed(named, places, choices, known, shared)
     untagged = [file for file in named if file.content not in known.tagged]
     if mode.is_local_by_choice and not dry_run:
-        _choose(untagged, mode, choices)
+        _choose(untagged, mode, choices, may_repeat="document_id" in fields)
         if given is Mode.LOCAL and untagged and (home.has_failed_to_write or not is_own):
             _note(notes.describe_reach(is_own=is_own, has_output_folder=False))
     elif not mode.uploads_local:
@@ -126,11 +126,15 @@ def _tag_placed(
     choices.list_contents(contents)
 
 
-def _choose(files: Sequence[File], mode: CommandMode, choices: Choices) -> None:
-    """Record the choice on the server too, because a repeated ``--document-id`` gets no new job that would."""
+def _choose(files: Sequence[File], mode: CommandMode, choices: Choices, *, may_repeat: bool) -> None:
+    """Record the choice. Under the server's own local mode, a new job records it there, but a repeat gets no job."""
     choices.choose(files, with_paths=mode.given is Mode.LOCAL)
     contents = {file.content for file in files}
-    choices.tell_server(contents if mode.is_own_choice else contents - choices.chosen.keys())
+    if not mode.is_own_choice:
+        contents -= choices.server.chosen_ns.keys()
+        if not may_repeat:
+            contents &= choices.chosen.keys()  # Only the logs have these earlier choices.
+    choices.tell_server(contents)
     if mode.given is Mode.LOCAL and choices.server.unsent_job_ids:
         from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
 

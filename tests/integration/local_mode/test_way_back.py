@@ -1,8 +1,10 @@
 """After a switch to local mode and back, one list and one review buy what the switch left without a paid result."""
 
 import re
+import time
 from datetime import timedelta
 from pathlib import Path
+from uuid import uuid4
 
 import pytest
 
@@ -10,9 +12,12 @@ from domain.money import page_limits
 from domain.reach import EVERYTHING
 from models.admin.runtime_settings import Cached, read_flags
 from models.jobs.unbought import LISTED_DAYS, count_unbought
+from parsegate.cli.local_memory.home import HomeLog
+from parsegate.cli.local_memory.log import Mark
 from tests.integration.local_mode import ways_in
 from tests.integration.local_mode.installation import (
     CREDITS,
+    LOCAL,
     LOCAL_SETTING,
     PAGE_CREDITS,
     REFUSED_LOCALLY,
@@ -142,6 +147,8 @@ CHOICES = {
     "parse --mode local, into the same folder": lambda site: site.parse("--mode", "local"),
     "parse with the setting": lambda site: site.parse(**LOCAL_SETTING),
     "submit --mode local": lambda site: site.submit("in/a.pdf", "--mode", "local"),
+    "submit with the setting": lambda site: site.submit("in/a.pdf", **LOCAL_SETTING),
+    "a program's mode": lambda site: site.post("in/a.pdf", mode="mock"),
     "a program's keep_local": lambda site: site.post("in/a.pdf", keep_local="true"),
     "the tag": lambda site: site.post("in/a.pdf", tags="local-only"),
 }
@@ -164,6 +171,57 @@ def test_the_review_never_uploads_a_file_that_was_chosen_or_tagged_since(site, c
     switch_back_and_buy(site)
 
     site.assert_bought(public)
+
+
+@pytest.mark.parametrize("is_back", [False, True], ids=["under the switch", "after it"])
+@pytest.mark.parametrize("mode", [{}, {"mode": "real"}], ids=["taken", "cancelled"])
+@pytest.mark.parametrize("choice", [{"keep_local": "true"}, {"mode": "mock"}], ids=["keep_local", "mode"])
+def test_a_choice_holds_although_its_request_repeats_the_document(site, choice, mode, is_back):
+    write("a.pdf")
+    document_id = str(uuid4())
+    post(site, "a.pdf", document_id=document_id, **mode)
+    switch(site)
+    if is_back:
+        site.set_mode("real")
+
+    post(site, "a.pdf", document_id=document_id, **choice)
+    switch_back_and_buy(site)
+
+    site.assert_nothing_was_sent()
+
+
+@pytest.mark.parametrize("command", ["parse", "submit"])
+def test_a_command_under_the_servers_own_local_setting_makes_a_choice(site, command):
+    write("a.pdf")
+    post(site, "a.pdf")
+    switch(site)
+    site.set_mode("real")
+
+    site.restart(LOCAL)
+    site.command(command, "a.pdf")
+    site.finish_jobs()
+    site.restart()
+    switch_back_and_buy(site)
+
+    site.assert_nothing_was_sent()
+
+
+@pytest.mark.parametrize("is_back", [False, True], ids=["under the switch", "after it"])
+@pytest.mark.parametrize("command", ["parse", "submit"])
+def test_a_plain_command_tells_the_review_of_a_choice_that_only_the_home_directory_has(
+    site, use_home, command, is_back
+):
+    content = write("a.pdf")
+    post(site, "a.pdf", mode="real")
+    switch(site)
+    if is_back:
+        site.set_mode("real")
+    HomeLog().save_marks({content: Mark(is_on=True, time_ns=time.time_ns())})
+
+    site.command(command, "a.pdf")
+    switch_back_and_buy(site)
+
+    site.assert_nothing_was_sent()
 
 
 def test_a_choice_between_the_review_and_its_confirmation_holds(site):
@@ -209,22 +267,48 @@ def test_the_review_never_uploads_a_programs_non_document(site, mode):
 
 NO_OTHER_CHOICES = {
     "a plain parse": lambda site: site.parse(),
+    "a parse on another tier": lambda site: site.parse("--tier", "agentic"),
+    "a plain submit": lambda site: site.submit("in/a.pdf"),
+    "an upload on the dashboard": lambda site: site.upload("in/a.pdf"),
     "a program's copy": lambda site: site.post("in/a.pdf"),
     "another tenant's choice": lambda site: site.post("in/a.pdf", tenant="other", mode="mock"),
 }
 
 
+@pytest.mark.parametrize("is_repeated", [False, True], ids=["under the switch", "also after it"])
 @pytest.mark.parametrize("mode", [(), ("--mode", "real")], ids=["taken", "cancelled"])
 @pytest.mark.parametrize("request_name", NO_OTHER_CHOICES)
-def test_a_request_that_only_follows_the_switch_does_not_stop_the_purchase(site, request_name, mode):
+def test_a_request_that_only_follows_the_switch_does_not_stop_the_purchase(site, request_name, mode, is_repeated):
     content = write("in/a.pdf")
     site.submit("in/a.pdf", *mode)
     switch(site)
 
     NO_OTHER_CHOICES[request_name](site)
+    site.set_mode("real")
+    if is_repeated:
+        NO_OTHER_CHOICES[request_name](site)
     switch_back_and_buy(site)
 
+    assert listed(site) == []
     site.assert_bought(content)
+
+
+@pytest.mark.parametrize("is_back", [False, True], ids=["under the switch", "after it"])
+@pytest.mark.parametrize("settings", [{}, LOCAL_SETTING], ids=["plain", "with the setting"])
+@pytest.mark.parametrize("flags", [("--retry-failed",), ("--tier", "agentic")], ids=["a retry", "a new job"])
+def test_a_new_job_of_parse_stops_the_purchase_only_if_the_run_chooses_local_mode(site, flags, settings, is_back):
+    Path("in").mkdir()
+    Path("in/letter.doc").write_bytes(REFUSED_LOCALLY + f"<!-- {uuid4()} -->".encode())  # A choice outlasts its test.
+    post(site, "in/letter.doc")
+    switch(site)
+    site.parse(status=1)
+    if is_back:
+        site.set_mode("real")
+
+    site.parse(*flags, status=1, **settings)
+    switch_back_and_buy(site)
+
+    assert site.uploads == ([] if settings else [sha256_of("in/letter.doc")])
 
 
 @pytest.mark.parametrize("way", ways_in.RETRIES)
@@ -257,6 +341,24 @@ def test_the_retry_of_a_redo_that_a_person_cancelled_is_local(site):
     site.command("jobs", "retry", redo_id)
 
     site.assert_nothing_was_sent()
+
+
+def test_copies_and_a_repeated_confirmation_are_paid_once_and_skip_another_tenants_job(site):
+    content = write("a.pdf")
+    foreign = write("b.pdf")
+    job_ids = [post(site, "a.pdf"), post(site, "a.pdf"), post(site, "a.pdf", mode="real")]
+    foreign_id = site.post("b.pdf", tenant="other").json()["job_id"]
+    switch(site)
+    site.set_mode("real")
+    assert sorted(review(site)) == sorted(job_ids)
+
+    for _ in range(2):
+        site.send_bulk("buy", *job_ids, foreign_id)
+        site.finish_jobs()
+
+    assert (site.bill, listed(site), foreign in site.uploads) == (CREDITS, [], False)
+    assert site.uploads == [content]
+    assert foreign_id in site.visit("service", tenant="other").text
 
 
 def test_a_second_switch_puts_a_waiting_purchase_back_on_the_list(site):

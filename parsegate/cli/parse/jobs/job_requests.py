@@ -260,7 +260,8 @@ class Jobs:
         is_routed_renewal = task.entry.origin != Origin.LOCAL_PARSER and not job.stays_local
         if is_routed_renewal:
             return {}
-        return {"keep_local": True} if task.stays_local or self._server.mode.is_local_by_choice else _ONLY_IF_LOCAL
+        mode = self._server.mode
+        return mode.keep_local_fields if task.stays_local or mode.is_local_by_choice else _ONLY_IF_LOCAL
 
     def _collect(self, task: Task, job_id: str, *, keeps_result: bool) -> Job:
         """Make a job the one that the task waits for. With `keeps_result`, the entry keeps its result meanwhile."""
@@ -443,7 +444,7 @@ class Jobs:
         if task.is_local_only:
             return {"tags": with_local_only_tag(self._fields.get("tags", ()))}
         if task.is_kept_local:
-            return {"keep_local": True}
+            return mode.keep_local_fields
         if mode.is_local and not mode.is_local_by_choice:
             return _ONLY_IF_LOCAL
         if mode.has_upload_flag and self._run.has_document_id and not task.is_non_document:

@@ -136,12 +136,16 @@ class LocalChoices:
 
         The command's own choice is always recorded, since the server may keep the file local only because of a switch.
         Under the server's own local mode, a new job is enough, and says that only this mode keeps the file local.
+        It does not stand for an earlier choice that only the logs have.
         """
         if self._mode.is_own_choice:
             return True
+        content = self._content(item)
+        if content in self.memory.server.chosen_ns:
+            return False
         entry = self._manifest.by_source(item.source)
-        has_result = entry is not None and entry.state == JobState.COMPLETED and entry.content == self._content(item)
-        return has_result and self._content(item) not in self.memory.server.chosen_ns
+        has_result = entry is not None and entry.state == JobState.COMPLETED and entry.content == content
+        return has_result or content in self.memory.chosen
 
     def _is_remembered(self, item: Input) -> bool:
         record = self._record

@@ -22,7 +22,7 @@ from parsegate.cli.parse.server.records import Job
 
 LABEL_FIELDS: Final = frozenset(
     {"tags", "metadata", "priority", "document_id", "user_id"}
-    | {"mode", "keep_local", "documents_only", "default_routing", "encoding"}
+    | {"mode", "keep_local", "inherits_choice", "documents_only", "default_routing", "encoding"}
 )
 """Request fields whose change parses nothing again. They do not affect the result, or are accounted for elsewhere."""
 _VARIED_FIELDS: Final = frozenset({"options", "routing", "split"})

@@ -310,8 +310,7 @@ class Report:
         self._counts["warned"] += bool(warnings)
         self._counts["lacks_pages"] += entry.lacks_pages
         self._counts["earlier_urls"] += entry.source.startswith(URL_SOURCE) and outcome != "parsed"
-        if TRUNCATED_SOURCE_WARNING not in warnings:
-            self._counts["truncated"] += bool(entry.remaining_pages)
+        self._counts["truncated"] += bool(entry.remaining_pages)
         is_routed_locally = entry.is_all_local and entry.origin != Origin.LOCAL_PARSER
         is_from_provider = not entry.is_all_local and entry.origin != Origin.LOCAL_PARSER
         self._counts["encoding_unused"] += is_from_provider and name in self._needing_encoding
