@@ -30,7 +30,7 @@ def test_a_local_result_is_protected_without_a_new_job_and_stays_protected(site)
     site.parse(*FOLDERS, "--mode", "local", "--tag", "case-1", "--user-id", uuid4().hex)
     jobs, uploaded = site.jobs(), uploads(site.provider.base_url)
 
-    output = site.parse(*FOLDERS, *TAG)
+    output = site.parse("in/*.pdf", "-o", "out", *TAG)
     assert "protected in/a.pdf" in output
     assert "uploaded" not in output
     assert (len(site.jobs()), site.jobs()[0]["tags"]) == (len(jobs), ["case-1", "local-only"])
@@ -127,17 +127,17 @@ def test_a_tagged_url_stays_local_without_its_output_folder(site):
     assert uploads(site.provider.base_url) == uploaded
 
 
-def test_a_tag_that_the_server_cannot_keep_is_said_to_hold_only_for_this_folder(site):
+def test_a_tag_that_the_server_cannot_keep_is_said_not_to_bind_other_users(site):
     pdf("in/a.pdf")
     site.parse(*FOLDERS)
     site.http.delete(f"/v1/documents/{site.jobs()[0]['job_id']}").raise_for_status()
-    assert "only for this output folder" in site.parse(*FOLDERS, *TAG)
+    assert "other users' commands do not know the tag" in site.parse(*FOLDERS, *TAG)
 
 
 def test_an_empty_tagged_file_does_not_protect_other_empty_files(site):
     Path("in").mkdir()
     Path("in/a.pdf").touch()
-    site.parse(*FOLDERS, *TAG, status=1)
+    site.parse("in/a.pdf", "-o", "out", *TAG, status=1)
     Path("in/b.pdf").touch()
     site.parse(*FOLDERS, status=1)
     pdf("in/b.pdf")

@@ -5,9 +5,10 @@
 3. After a last run with budget, the guide's index holds each current file's text exactly once, and nothing else that
    the run did not name. The output folder then hides no earlier result.
 
-The manual names two limits, which the steps respect: a file never moves to a path that another one has had, and a
-protected file that was once both moved and edited keeps its name from then on. Only an output folder knows that a file
-has moved, so a run into the old one comes before each change to a new one.
+The manual names three limits, which the steps respect: a file never moves to a path that another one has had, a file
+leaves the tagged folder only after a run has seen it there, and a protected file that was once both moved and edited
+keeps its name from then on. Only an output folder knows that a file has moved, so a run into the old one comes before
+each change to a new one.
 """
 
 import os
@@ -37,6 +38,7 @@ class File:
 
     path: Path
     is_protected: bool = False
+    was_seen: bool = False
     was_moved: bool = False
     was_edited: bool = False
     keeps_name: bool = False
@@ -144,6 +146,8 @@ class Drive:
 
     def move(self, file=None):
         file = file or self.lots.choice(self.files)
+        if file.path.parent == self.private and not file.was_seen:
+            self._parse()
         keeps_name = file.keeps_name or self.lots.random() < 0.5
         target = self._new_path(file.path.stem if keeps_name else self._a_name())
         self.log.append(f"move {file.path} to {target}")
@@ -202,6 +206,7 @@ class Drive:
         for file in self.files:
             file.keeps_name |= file.is_protected and file.was_moved and file.was_edited
             if outcome.status is not None and not is_dry_run:
+                file.was_seen = True
                 file.was_moved = file.was_edited = False
         if not is_dry_run:
             self._follow(outcome.lines)

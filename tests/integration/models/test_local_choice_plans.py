@@ -7,7 +7,7 @@ from bench.copies import grow
 from bench.growth import parse_one
 from domain.reach import Reach
 from models.db.database import database
-from models.jobs.choice_histories import find_kept_contents, record_choices
+from models.jobs.choice_histories import end_choices, find_kept_contents, record_choices
 from models.jobs.local_only import find_tagged_contents
 from models.tables import Document
 from tests.support.database import state_of
@@ -49,6 +49,7 @@ def test_the_search_uses_indexes_on_postgresql(simulator, tmp_path):
         parse_one(world)
         grow(url, ROWS, 0)
         record_choices(hashes(ROWS), "default", Document.get().user_id, world.now())
+        end_choices(hashes(ROWS), Reach("default", Document.get().user_id), world.now())
         Document.update(deleted_at=world.now()).execute()
         database.execute_sql("ANALYZE")
         with psycopg.connect(url) as connection, psycopg.ClientCursor(connection) as cursor:
