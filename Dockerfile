@@ -1,5 +1,5 @@
 # One image for every service. The command selects it: gateway, worker, clock, simulator or db migrate.
-FROM python:3.11-slim AS build
+FROM python:3.15-slim AS build
 
 ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1
 WORKDIR /srv/parsegate
@@ -24,7 +24,7 @@ COPY parsegate parsegate
 RUN /opt/parsegate/bin/pip install --no-deps --no-build-isolation .
 
 # The runtime image contains only the installed environment.
-FROM python:3.11-slim
+FROM python:3.15-slim
 
 ENV PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 PATH=/opt/parsegate/bin:$PATH
 # Tesseract with English. For more: docker build --build-arg OCR_PACKAGES="tesseract-ocr-deu tesseract-ocr-rus" .

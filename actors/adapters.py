@@ -1,10 +1,7 @@
 """Adapters that call an actor's function with the part of a message that it needs. mypy checks each call."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 from uuid import UUID
 
 from pydantic import BaseModel
@@ -15,18 +12,18 @@ from domain.wire.messages import DeliveryMessage, DocumentMessage, JobMessage, Q
 from models.jobs.correlation import remember_labels
 from models.jobs.snapshot import Snapshot, find_snapshot
 
-Payload = TypeVar("Payload", bound=BaseModel)
-
 
 @dataclass(frozen=True)
-class Adapter(Generic[Payload]):
+class Adapter[Payload: BaseModel]:
     """The model that validates a message's kwargs, and the function that receives them as that model."""
 
     payload: type[Payload]
     call: Callable[[Context, Payload], None]
 
 
-def with_payload(function: Callable[[Context, Payload], None], payload: type[Payload]) -> Adapter[Payload]:
+def with_payload[Payload: BaseModel](
+    function: Callable[[Context, Payload], None], payload: type[Payload]
+) -> Adapter[Payload]:
     """Pass the whole payload."""
     return Adapter(payload, function)
 

@@ -1,7 +1,5 @@
 """Actor priorities with aging: urgent messages go first, and no message waits forever."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Any

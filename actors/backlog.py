@@ -1,7 +1,5 @@
 """Keeps the scheduler from filling a queue that no worker consumes with copies of the same messages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

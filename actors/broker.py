@@ -4,8 +4,6 @@ Invalid and permanently failed messages are dead-lettered, with the reason in th
 that failed temporarily are requeued.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -346,7 +344,7 @@ class ValidatingConsumer(_RabbitmqConsumer):
     def _call_on_connection_thread(self, callback: Callable[[], None]) -> None:
         try:
             self.connection.add_callback_threadsafe(callback)
-        except (AMQPConnectionError, AMQPChannelError):
+        except AMQPConnectionError, AMQPChannelError:
             # RabbitMQ requeued the message when the connection closed.
             log.info("connection closed before the message was acknowledged", queue=self.queue_name)
 

@@ -1,7 +1,5 @@
 """A pool of RabbitMQ publishing connections that stay alive while idle."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 Dramatiq logs a consumer's error and starts it again forever, so a running worker may be consuming nothing.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

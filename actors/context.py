@@ -1,7 +1,5 @@
 """The dependencies that actors receive, built once per process."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import AbstractContextManager

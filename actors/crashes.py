@@ -1,7 +1,5 @@
 """Attributes an unexpected exception to one job of a message that handles many. `recovery.poison` counts it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from uuid import UUID
@@ -25,7 +23,7 @@ def attribute_errors_to(job_id: UUID) -> Iterator[None]:
     """Re-raise unexpected exceptions as `JobCrash`, so that they count against this job."""
     try:
         yield
-    except (ParsegateError, SkipMessage):
+    except ParsegateError, SkipMessage:
         raise
     except Exception as error:
         raise JobCrash(job_id, error) from error

@@ -1,7 +1,5 @@
 """Ties a process to the data of its provider: trial data for the simulator, live data for any other."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 
 from domain.settings import SIMULATOR_KEY, Settings

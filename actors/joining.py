@@ -1,7 +1,5 @@
 """Checks that a starting process fits its installation, before it does any work or changes the mode or the budget."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Lets a process that lacks the API key switch its installation to local mode only if it is alone."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Delivers events to the events exchange and to signed callback URLs."""
 
-from __future__ import annotations
-
 import json
 from datetime import datetime
 from http import HTTPStatus

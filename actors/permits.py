@@ -1,7 +1,5 @@
 """Permits for the provider calls of one message. Every request except a cancellation goes through `limited_call`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -9,8 +9,6 @@ Each actor's queue and payload are set in `domain.wire.messages.ACTORS`, because
 `actors`, routes and validates messages too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import KW_ONLY, dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The kinds of process that start on an installation's data."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 

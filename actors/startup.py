@@ -1,7 +1,5 @@
 """Worker start-up: builds the actors' context from the settings."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import sys

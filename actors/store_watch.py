@@ -1,7 +1,5 @@
 """Checks a process's store when it starts, and for as long as it runs."""
 
-from __future__ import annotations
-
 import math
 import os
 import sys

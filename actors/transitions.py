@@ -1,7 +1,5 @@
 """Applies lifecycle events on behalf of an actor, and starts the job's next step."""
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Run the benchmarks and write the report's tables. Use it through `scripts/bench`."""
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

@@ -3,8 +3,6 @@
 The production functions run on PostgreSQL, in eight threads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from datetime import UTC, datetime

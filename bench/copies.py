@@ -1,7 +1,5 @@
 """Build a large database quickly by copying one real job and all its related rows."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any, Final

@@ -3,8 +3,6 @@
 The jobs are copies of one that `parsegate parse` has finished, with all of its rows. The store stays where it is.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sqlite3

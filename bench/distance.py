@@ -3,8 +3,6 @@
 Admission holds one lock across several round trips, so more workers do not make up for the distance.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from functools import partial

@@ -5,8 +5,6 @@ are sent, a tenth at a time, and Parsegate asks about the silent ones as it does
 together, each in some 30 seconds.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack

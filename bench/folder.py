@@ -5,8 +5,6 @@ either against ``parsegate up``, so that its own memory shows, or with its embed
 high-water mark.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import tempfile

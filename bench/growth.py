@@ -5,8 +5,6 @@ Three databases on one PostgreSQL server hold 1,000, 100,000 and 1,000,000 finis
 entries and event. The production functions are measured in interleaved rounds.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Shared benchmark tools: interleaved rounds, median and range, and report output."""
 
-from __future__ import annotations
-
 import json
 import os
 import platform
@@ -153,7 +151,7 @@ def cpu_s(session: int) -> float:
     for stat in Path("/proc").glob("[0-9]*/stat"):
         try:
             fields = stat.read_text().rpartition(")")[2].split()
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue  # it has ended
         if int(fields[3]) == session:
             used += int(fields[11]) + int(fields[12])
@@ -182,7 +180,7 @@ def _said(session: int, file: str, name: str) -> Iterator[int]:
             if int((process / "stat").read_text().rpartition(")")[2].split()[3]) != session:
                 continue
             found = re.search(rf"^{name}:\s*(\d+)", (process / file).read_text(), re.MULTILINE)
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue  # it has ended
         if found:
             yield int(found[1])

@@ -4,8 +4,6 @@
 kernel's high-water mark (`VmHWM`) of the server's process, and beside it that of its largest child for a response.
 """
 
-from __future__ import annotations
-
 import json
 import tempfile
 import time

@@ -4,8 +4,6 @@ With webhooks, it is measured with one document at a time, then at half of Parse
 `bench.polled` has the rows without webhooks. Finish times come from the provider's clock.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Mapping, Sequence

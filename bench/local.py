@@ -1,7 +1,5 @@
 """The local parser: a folder of small PDFs, one long PDF on two cores, and a searchable scan."""
 
-from __future__ import annotations
-
 import io
 import os
 import resource

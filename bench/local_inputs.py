@@ -1,7 +1,5 @@
 """The documents that the local parser's benchmarks read."""
 
-from __future__ import annotations
-
 import io
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """The time from a job's end in Parsegate until the SDK returns it, with and without the long poll."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Mapping

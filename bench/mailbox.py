@@ -4,8 +4,6 @@ The command runs with its own server, and then with `parsegate up`. Each run quo
 writes its result. The memory is the kernel's high-water mark (`VmHWM`), which is read until the command ends.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import tempfile

@@ -5,8 +5,6 @@ result by a large one. The figure is the kernel's high-water mark (`VmHWM`) duri
 before it, after one ordinary document. An inline result's size is that of the response's JSON.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """Print, on one line, the missing Debian packages that the benchmarks need."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

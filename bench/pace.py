@@ -8,8 +8,6 @@ A whole window of calls may go out at once, so the rate is measured from the las
 provider, so that storing results does not compete for the cores.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -68,7 +66,7 @@ async def order_by_sdk(base_url: str, paths: Sequence[Path], retries: int) -> No
                         file = await sdk.files.create(file=path, purpose="parse")
                         await sdk.parsing.create(file_id=file.id, tier="fast", version="latest")
                     return
-                except (APIStatusError, APIConnectionError):
+                except APIStatusError, APIConnectionError:
                     await asyncio.sleep(PAUSE_S)
 
         await asyncio.gather(*map(submit, paths))

@@ -1,7 +1,5 @@
 """Save what routing does with each page of a folder, and show which pages changed since then."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import closing

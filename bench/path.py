@@ -4,8 +4,6 @@ The provider is the simulator, which responds immediately and rejects nothing. E
 cores with it, RabbitMQ and PostgreSQL, and only one is loaded at a time.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

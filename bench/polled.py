@@ -4,8 +4,6 @@ Each duration of a job has its own simulator and server, so that the rows can ru
 The simulator has no long poll, so the SDK falls back to polling.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator, Mapping, Sequence

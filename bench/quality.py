@@ -1,7 +1,5 @@
 """Measure the local engine and routing: the Markdown against ground truth, the pages kept, speed and memory."""
 
-from __future__ import annotations
-
 import io
 import os
 import random

@@ -1,7 +1,5 @@
 """Run many threads against the same rows, for `bench.ceilings`."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Fills SQLite or PostgreSQL with copies of a few real documents, spread over many days, users, tokens and tags."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 from uuid import UUID

@@ -4,8 +4,6 @@ Every job is inside the reported period. Of 20 documents, 13 are ordinary, 4 are
 cancelled and then retried on another tier.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -6,8 +6,6 @@ because sustaining that many at 30 seconds each would take 333 submissions per s
 round's documents show that nothing blocks on a slow provider; `bench.flight` uses ten thousand real jobs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Draw known text in five languages as pictures of pages, and degrade them as a camera does."""
 
-from __future__ import annotations
-
 import io
 import random
 import re

@@ -1,7 +1,5 @@
 """Measure OCR on degraded pictures of known text, beside plain Tesseract, and check its warnings."""
 
-from __future__ import annotations
-
 import io
 import os
 import subprocess

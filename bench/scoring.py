@@ -1,7 +1,5 @@
 """Compare a page's Markdown with its ground truth."""
 
-from __future__ import annotations
-
 import html
 import re
 from collections import Counter

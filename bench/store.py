@@ -4,8 +4,6 @@
 high-water mark (`VmHWM`) from the start of an upload until its job has completed, less the resident memory before it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import tempfile

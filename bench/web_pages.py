@@ -3,8 +3,6 @@
 Real pages name real hosts. So Chromium runs in a network namespace of its own, which has no route to anywhere.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

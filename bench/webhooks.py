@@ -3,8 +3,6 @@
 The gateway has one process, and shares the machine's cores with RabbitMQ and with wrk, which sends the signed events.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """``python -m demo [--keep]``, which `scripts/demo --distributed` runs."""
 
-from __future__ import annotations
-
 import logging
 import os
 import signal

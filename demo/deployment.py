@@ -1,7 +1,5 @@
 """Starts the demo's servers and processes. Each process connects as its own user from definitions.json."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

@@ -1,7 +1,5 @@
 """``--keep``: prints how to reach the deployment, and then its events until Ctrl-C."""
 
-from __future__ import annotations
-
 import math
 import shlex
 import sysconfig

@@ -1,7 +1,5 @@
 """Prints the Debian packages that the demo lacks. Standard library only, because it runs before .venv exists."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 

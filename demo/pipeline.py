@@ -1,12 +1,10 @@
 """Submits documents to the running deployment, and reads what happened from it."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import UUID
 
 import httpx
@@ -20,7 +18,6 @@ from models.jobs.message_log import messages_of
 from parsegate.demo.documents import Sample, sample_path
 from parsegate.runtime.database import existing_database
 
-T = TypeVar("T")
 Event = dict[str, Any]
 """A CloudEvent about a document."""
 
@@ -66,7 +63,7 @@ class Pipeline:
 
         return self.wait_for(find, what=f"{' or '.join(types)} for the document {document_id}")
 
-    def wait_for(self, look: Callable[[], T | None], *, what: str, timeout_s: float = TIMEOUT_S) -> T:
+    def wait_for[T](self, look: Callable[[], T | None], *, what: str, timeout_s: float = TIMEOUT_S) -> T:
         """Poll until `look` returns something.
 
         Raises:

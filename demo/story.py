@@ -1,7 +1,5 @@
 """The demo's five steps. Each prints what the running system reports, and raises `DemoFailed` if that is wrong."""
 
-from __future__ import annotations
-
 import json
 import re
 import textwrap

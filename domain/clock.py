@@ -1,7 +1,5 @@
 """Time parsing and formatting, and the injectable clock type."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable

@@ -30,8 +30,6 @@
 `reason` is a stable code (``PDF_IS_BROKEN``, ``http_422``). The message is for people and may change.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from uuid import UUID
 

@@ -5,8 +5,6 @@ id is hashed with its tenant (`internal_id`), and the text is stored beside the 
 A document id that a private token chooses, UUID or not, is hashed with its user too (`private_id`).
 """
 
-from __future__ import annotations
-
 import os
 import re
 from hashlib import sha256

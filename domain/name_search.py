@@ -1,7 +1,5 @@
 """How a search compares file names: without regard to case, accents, the kind of apostrophe or Unicode form."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from typing import Final

@@ -1,7 +1,5 @@
 """Whose data a caller may see. Every query that a route makes for a caller is limited by a `Reach`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Final
 from uuid import UUID

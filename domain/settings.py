@@ -1,7 +1,5 @@
 """Settings, read from the environment or ``.env``. Secrets can also be read from a file (`NAME_FILE`)."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

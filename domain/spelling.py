@@ -1,16 +1,13 @@
 """Accept the ways in which people spell a name from a fixed list, such as a tier, and find near matches."""
 
-from __future__ import annotations
-
 import difflib
 import re
 import unicodedata
 from collections.abc import Iterable
-from typing import Final, TypeVar
+from typing import Final
 
 from pydantic import BeforeValidator
 
-_T = TypeVar("_T")
 _SEPARATORS: Final = re.compile(r"[\s_\-\u2010-\u2015]+")
 _SYNONYMS: Final = {"canceled": "cancelled", "daily": "day", "monthly": "month"}
 _FALLBACKS: Final = {"local": "mock"}
@@ -24,7 +21,7 @@ _MIN_SIMILARITY: Final = 0.65
 """Low enough for one wrong letter in a name of three."""
 
 
-def canonical_name(value: _T, names: Iterable[str]) -> _T | str:
+def canonical_name[T](value: T, names: Iterable[str]) -> T | str:
     """Return the name that `value` spells, ignoring case, spaces, hyphens and underscores.
 
     Any other value is returned unchanged, so that the caller's own validation reports it as it was typed.

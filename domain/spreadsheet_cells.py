@@ -1,7 +1,5 @@
 """Keeps a spreadsheet from running text in a CSV file as a formula, and from converting it."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """What differs between Linux, macOS and other Unix systems. Each function detects a feature, not a system's name."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import fcntl
@@ -84,7 +82,7 @@ def limit_address_space(limit_bytes: int) -> bool:
     """Limit the memory of this process, and of each that it starts. Return whether the system enforces that."""
     try:
         resource.setrlimit(resource.RLIMIT_AS, (limit_bytes, limit_bytes))
-    except (AttributeError, ValueError, OSError):
+    except AttributeError, ValueError, OSError:
         return False
     try:
         mmap.mmap(-1, limit_bytes, mmap.MAP_PRIVATE, mmap.PROT_READ).close()

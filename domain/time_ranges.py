@@ -3,8 +3,6 @@
 Days, and times without an offset, are in the budget's time zone.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, date, datetime, time, timedelta
 from typing import Final

@@ -3,8 +3,6 @@
 AMQP_URL=amqp://events:PASSWORD@rabbitmq:5672/parsegate python examples/listen.py
 """
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress

@@ -6,8 +6,6 @@
 Only the API key and the base URL differ from using LlamaCloud directly.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -5,8 +5,6 @@ curl -T policy.pdf http://127.0.0.1:8001/documents/policy.pdf
 curl http://127.0.0.1:8001/documents/JOB_ID
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import uuid

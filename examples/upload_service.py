@@ -7,8 +7,6 @@ The workers' `PARSEGATE_SOURCE_ROOTS` must include the folder.
 This example imports nothing from Parsegate, so the same approach works in any language.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import uuid

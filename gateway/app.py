@@ -1,7 +1,5 @@
 """The ASGI application: its middleware and routes."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import cache
 from typing import Any

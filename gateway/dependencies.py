@@ -1,7 +1,5 @@
 """The gateway's dependencies, injected at start-up."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time
@@ -10,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cached_property
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import UUID
 
 import falcon.asgi
@@ -42,8 +40,6 @@ _READING_BUSY: Final = Problem(
     503, "reading_busy", "Other requests with this token are still being read. Try again shortly."
 )
 _BUILDING_BUSY: Final = Problem(503, "rendering_busy", "Other documents are being rendered. Try again shortly.")
-
-T = TypeVar("T")
 
 
 def host_now() -> datetime:
@@ -105,7 +101,7 @@ class Dependencies:
             zone=settings.budget_timezone,
         )
 
-    async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
+    async def read[T](self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
         """Run `reader`, which parses `size` bytes or characters of a request.
 
         Two megabytes can take a second, so large inputs are parsed in a thread, one request per token at a time.

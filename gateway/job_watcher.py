@@ -1,7 +1,5 @@
 """Lets requests wait for jobs without a thread. One query per interval covers all of them, and changes no job."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager

@@ -1,17 +1,13 @@
 """The base class of every route's resource, and the decorators with which its responders declare themselves."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import falcon
 
 from gateway.dependencies import Dependencies
 from gateway.openapi.description import Operation, Parameter, ResponseSpec
 from models.admin.tokens import TokenScope
-
-Responder = TypeVar("Responder", bound=Callable[..., Awaitable[None]])
 
 
 class Service:
@@ -50,12 +46,12 @@ class Resource(Service):
         cls.operations = _collect(cls, "operation")
 
 
-def requires(scope: TokenScope) -> Callable[[Responder], Responder]:
+def requires[Responder: Callable[..., Awaitable[None]]](scope: TokenScope) -> Callable[[Responder], Responder]:
     """Declare the scope that a token needs for a responder."""
     return _declare("required_scope", scope)
 
 
-def operation(
+def operation[Responder: Callable[..., Awaitable[None]]](
     name: str,
     responses: Mapping[int, ResponseSpec],
     *,
@@ -68,7 +64,9 @@ def operation(
     return _declare("operation", Operation(name, responses, errors, parameters, body or {}, is_body_required))
 
 
-def _declare(attribute: str, value: object) -> Callable[[Responder], Responder]:
+def _declare[Responder: Callable[..., Awaitable[None]]](
+    attribute: str, value: object
+) -> Callable[[Responder], Responder]:
     # The responder is marked and not wrapped, so a declaration costs a request nothing.
     def mark(responder: Responder) -> Responder:
         setattr(responder, attribute, value)

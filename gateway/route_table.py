@@ -1,7 +1,5 @@
 """Every route of the gateway."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from domain.wire.signatures import EVENT_ROUTE

@@ -1,7 +1,5 @@
 """Files that are uploaded first and parsed by id later. The LlamaCloud API and the OCR API share them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import timedelta

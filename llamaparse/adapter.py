@@ -1,7 +1,5 @@
 """The `Provider` for LlamaParse. It translates between the neutral types and the client's wire format."""
 
-from __future__ import annotations
-
 import mimetypes
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
@@ -130,7 +128,7 @@ class LlamaParseProvider:
         expand = frozenset(filter(has_links, self._expansions.choose(request)))
         try:
             body = self._get_result(job_id, sorted(expand))
-        except (ProviderRejected, ProviderUnavailable):
+        except ProviderRejected, ProviderUnavailable:
             # The error may be about one expansion, which `fetch_result` finds and leaves out.
             return self.fetch_result(job_id, tier, options)
         fetch = partial(self._get_result, job_id)

@@ -1,7 +1,5 @@
 """The adapter's `ProviderResult`: a LlamaParse response as pages, storable parts and linked files."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager

@@ -4,8 +4,6 @@ The official SDK repeats POSTs up to five times. A create call has no idempotenc
 are scheduled in the database instead. `llamaparse.responses` maps responses to errors.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Iterator, Sequence

@@ -4,8 +4,6 @@ A link is a credential and may point anywhere. So the API key is never sent with
 the provider's own scheme, host and port are exempt from the address guard.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager

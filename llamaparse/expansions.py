@@ -4,8 +4,6 @@ One request asks for everything. Tier ``fast`` may lack Markdown and items, and 
 refuse other values, so a refusal narrows the request until it is accepted.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from collections import Counter

@@ -1,7 +1,5 @@
 """The name under which a document is uploaded. The provider takes a file's type from its extension."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from domain.job.document_extensions import has_document_extension

@@ -1,7 +1,5 @@
 """Tells the bundled simulator from any other provider. The simulator says so in a header of every response."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Final, Protocol
 from urllib.parse import urlsplit
@@ -37,7 +35,7 @@ def probe_is_simulator(base_url: str, proxies: Proxies) -> bool | None:
             return False
         with DeadlineTransport(max_keepalive_connections=0, proxies=proxies) as transport:
             return probe_through(transport, base_url)
-    except (ValueError, httpx.InvalidURL):
+    except ValueError, httpx.InvalidURL:
         return None
 
 

@@ -1,7 +1,5 @@
 """The interface between the actors and a parsing service. `llamaparse.adapter` implements it for LlamaParse."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The provider's own errors are JSON with a `detail`; a proxy's are not. After a p
 failure that is not provably the provider's is an `ProviderResponseLost`, because the job may exist.
 """
 
-from __future__ import annotations
-
 import html
 import io
 import json
@@ -15,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
-from typing import Final, NoReturn, TypeVar
+from typing import Final, NoReturn
 
 import httpx
 from pydantic import BaseModel, ValidationError
@@ -29,8 +27,6 @@ from domain.errors import (
     error_for_status,
 )
 from parsegate_client.certificates import with_certificate_advice
-
-Model = TypeVar("Model", bound=BaseModel)
 
 MAX_ERROR_BYTES: Final = 64 * 1024
 CHUNK_BYTES: Final = 64 * 1024
@@ -127,7 +123,7 @@ class JsonResponse:
     raw: RawResponse
     policy: ResponsePolicy
 
-    def parse(self, model: type[Model], **overrides: object) -> Model:
+    def parse[Model: BaseModel](self, model: type[Model], **overrides: object) -> Model:
         """Validate the object as `model`, with `overrides` added to its fields. Raises `invalid`'s error."""
         try:
             return model.model_validate({**self.data, **overrides})
@@ -223,7 +219,7 @@ def json_object(raw: RawResponse, policy: ResponsePolicy) -> dict[str, object]:
     echoed = any(secret.encode() in raw.body for secret in policy.secrets)
     try:
         data = json.loads(raw.body, parse_constant=_reject_constant, object_hook=without_secrets if echoed else None)
-    except (ValueError, RecursionError):  # ValueError covers truncated JSON, invalid UTF-8 and overlong numbers
+    except ValueError, RecursionError:  # ValueError covers truncated JSON, invalid UTF-8 and overlong numbers
         data = None
     if not isinstance(data, dict):
         raise policy.invalid("the response is not a complete JSON object", raw.body)
@@ -237,7 +233,7 @@ def _reject_constant(name: str) -> NoReturn:
 def _try_json_object(raw: RawResponse) -> dict[str, object] | None:
     try:
         data = json.loads(raw.body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return data if isinstance(data, dict) else None
 
@@ -295,7 +291,7 @@ def _http_date(value: str | None) -> datetime | None:
     try:
         moment = parsedate_to_datetime(value or "")
         return moment.replace(tzinfo=UTC) if moment.tzinfo is None else moment.astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -1,7 +1,5 @@
 """Reads a full result without decoding all of it: as Python objects, items take ten times their size."""
 
-from __future__ import annotations
-
 import codecs
 import json
 from collections.abc import Mapping

@@ -4,13 +4,11 @@ The official SDK (`llama_cloud.types.parsing_*`, `file_*`) is the reference for 
 kept. A missing field, a wrong type or an unknown status is an error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from decimal import Decimal
-from typing import Annotated, Final, Literal, TypeVar
+from typing import Annotated, Final, Literal
 
 from pydantic import (
     AfterValidator,
@@ -31,9 +29,7 @@ from llamaparse.provider import JobStatus
 MAX_CREDITS: Final = 10**9
 """A larger cost for one job is treated as invalid."""
 
-
-Row = TypeVar("Row")
-Many = Annotated[tuple[Row, ...], FailFast()]
+type Many[Row] = Annotated[tuple[Row, ...], FailFast()]
 """Validation stops at the first bad item: collecting millions of errors would take seconds."""
 
 

@@ -1,7 +1,5 @@
 """The HTTP session with the provider: connections, timeouts and streamed uploads."""
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -1,11 +1,9 @@
 """Named, installation-wide leases. A lease prevents duplicate work; no guarantee about money depends on one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import UUID
 
 from peewee import SQL
@@ -14,8 +12,6 @@ from domain.clock import Clock
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import reading, writing
 from models.service_tables import Setting
-
-_T = TypeVar("_T")
 
 LEASE: Final = timedelta(seconds=60)
 """How long a named lease, or a claim on a row's `due_at`, lasts unless it is renewed."""
@@ -85,7 +81,7 @@ def delete_local_parse_leases() -> None:
         Setting.delete().where(Setting.name.startswith(_LOCAL_PARSE)).execute()
 
 
-def renewing(rows: Iterable[_T], clock: Clock, renew: Callable[[datetime], None]) -> Iterator[_T]:
+def renewing[T](rows: Iterable[T], clock: Clock, renew: Callable[[datetime], None]) -> Iterator[T]:
     """Yield the rows, calling `renew(now)` after each quarter of `LEASE`. A holder that stalls stops renewing."""
     renewed_at = clock()
     for row in rows:

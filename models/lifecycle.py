@@ -5,8 +5,6 @@ outbox events. The write is a compare-and-set on the job's version, which covers
 came first, the job is read again and the event is decided again, so callers need no lock and may pass an old snapshot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Table models for the service itself: settings, tokens, rate limits, failing endpoints and the audit log."""
 
-from __future__ import annotations
-
 from peewee import (
     BigAutoField,
     BigIntegerField,

@@ -1,7 +1,5 @@
 """Table models. Money is integer millicredits and times are UTC. The schema itself is in `models/migrations`."""
 
-from __future__ import annotations
-
 from typing import Final
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Detects other packages that have taken one of the server's generic top-level names. Standard library only."""
 
-from __future__ import annotations
-
 import sys
 from importlib.util import find_spec
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Stops the command on Windows, before the import of a Unix module fails. Standard library only."""
 
-from __future__ import annotations
-
 import sys
 
 

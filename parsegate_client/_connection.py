@@ -20,7 +20,7 @@ import httpx
 from parsegate_client import errors
 from parsegate_client._steps import Operation, Receive, Send, Sleep, T, blocking
 from parsegate_client._uploads import UploadStream, can_resend
-from parsegate_client.certificates import VERIFY_FAILED, with_certificate_advice
+from parsegate_client.certificates import VERIFY_FAILED, load_certificates, with_certificate_advice
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
 TIMEOUT_S: Final = 60.0
@@ -251,7 +251,7 @@ def _parse_token(text: str) -> str:
 
 def _load_certificates() -> ssl.SSLContext:
     try:
-        return httpx.create_ssl_context()
+        return load_certificates()
     except OSError as error:
         raise errors.ConfigurationError(f"SSL_CERT_FILE must be a readable file of PEM certificates: {error}") from None
 

@@ -1,28 +1,35 @@
-"""Says what to do about a TLS certificate that was refused. The server's own calls give the same advice."""
+"""Loads the trusted CAs, and says what to do about a certificate that was refused. The server uses this too."""
 
 from __future__ import annotations
 
+import os
 import re
-import sys
+import ssl
 from typing import Final
+
+import httpx
 
 VERIFY_FAILED: Final = "CERTIFICATE_VERIFY_FAILED"
 _UNKNOWN_ISSUER: Final = re.compile(r"issuer certificate|self.signed|first certificate")
 _NOT_ABOUT_THE_CA: Final = re.compile(r"(?:Hostname|address) mismatch|expired|not yet valid")
-_IS_STRICT: Final = sys.version_info >= (3, 13)
-"""From this version on, Python enforces RFC 5280, which many company CAs do not follow."""
+
+
+def load_certificates() -> ssl.SSLContext:
+    """Return a context that trusts the CAs of ``SSL_CERT_FILE``, or else the built-in ones. Raises `OSError`."""
+    context = httpx.create_ssl_context()
+    if os.environ.get("SSL_CERT_FILE"):
+        # Many company CAs lack extensions that RFC 5280 requires. Signatures, names and dates are still checked.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
 
 
 def certificate_advice(message: str) -> str | None:
     """Return the fix for an error with OpenSSL's message in it, or None if no certificate authority is the cause."""
     if VERIFY_FAILED not in message or _NOT_ABOUT_THE_CA.search(message):
         return None
-    if _IS_STRICT and not _UNKNOWN_ISSUER.search(message):
-        return (
-            "Python 3.13 and newer refuse many company CAs, even if SSL_CERT_FILE has them, so have the certificate "
-            "reissued to follow RFC 5280, exempt this host from TLS inspection, or use Python 3.11 or 3.12"
-        )
-    return "if a company's CA issued the certificate, export SSL_CERT_FILE as the path of a PEM file with that CA"
+    if _UNKNOWN_ISSUER.search(message):
+        return "if a company's CA issued the certificate, export SSL_CERT_FILE as the path of a PEM file with that CA"
+    return "have the certificate reissued to follow RFC 5280, or exempt this host from TLS inspection"
 
 
 def with_certificate_advice(message: str) -> str:

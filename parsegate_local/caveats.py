@@ -4,8 +4,6 @@ A reader calls `note_caveat` at any depth, such as in one part of an e-mail. Its
 `collect_caveats`, without each function between them passing them on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -5,8 +5,6 @@
 `parsegate_local.process.child_handle` starts it and describes the protocol.
 """
 
-from __future__ import annotations
-
 import base64
 import gc
 import io

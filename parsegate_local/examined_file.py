@@ -1,7 +1,5 @@
 """Finds out whether a file is of a kind that `domain.job.local_kinds` keeps from the provider."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 from typing import BinaryIO

@@ -1,7 +1,5 @@
 """Chooses the reader for a file that is neither a PDF nor an image."""
 
-from __future__ import annotations
-
 from typing import BinaryIO
 
 from domain.errors import DocumentRefused

@@ -1,7 +1,5 @@
 """The local parser, which mock mode and fallbacks use instead of the provider."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import BinaryIO, Final
 

@@ -5,8 +5,6 @@ caller must serialize the calls"). Hold this lock for every pypdfium2 call, incl
 page, so that a long document does not block other threads.
 """
 
-from __future__ import annotations
-
 import threading
 
 PDFIUM_LOCK = threading.RLock()

@@ -7,8 +7,6 @@ Time limits count CPU time, so a busy machine fails no document, and apply to ea
 A mailbox is one step, whose limit grows with its size.
 """
 
-from __future__ import annotations
-
 import base64
 import io
 import json
@@ -254,7 +252,7 @@ class ParserPool:
         """Run `detect_unstated_encoding` in a child. False for a refused file. Otherwise raises as `count` does."""
         try:
             return bool(self._run({"do": "decode", "filename": filename}, content, self._parse_s)["is_unstated"])
-        except (DocumentRefused, RequestRejected):
+        except DocumentRefused, RequestRejected:
             return False
 
     def detect_extension(self, content: BinaryIO) -> str | None:
@@ -481,7 +479,7 @@ def _as_file(content: BinaryIO) -> Iterator[int]:
     """Yield the file descriptor of `content`, or of a temporary copy if it has none."""
     try:
         descriptor = content.fileno()
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         with TemporaryFile() as copy:
             _copy(content, copy)
             yield copy.fileno()

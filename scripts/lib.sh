@@ -4,8 +4,8 @@
 #   ensure_environment_and_servers LEVEL COMMAND    also the Debian packages that COMMAND prints as missing
 #   install_packages PACKAGE...        Debian packages, when apt-get and root are there
 #
-# PYTHON names another interpreter than python3 (see also prefer_optimised). What pip and apt-get read from the
-# environment is left as it is.
+# The interpreter is the one that PYTHON names, or else that of .python-version, or else python3. What pip and apt-get
+# read from the environment is left as it is.
 #
 # The plain scripts/demo and scripts/test --quick also run on macOS, so they may use only bash 3.2 and POSIX tools.
 
@@ -46,42 +46,26 @@ ended_by_signals() {
 interpreter_identity() { "$1" -I -S -c 'import sys; print(sys.version.replace("\n", " "), sys.base_prefix)' 2>/dev/null; }
 
 find_python() {
-  local wished=${PYTHON:-python3} answer
-  if ! command -v "$wished" >/dev/null; then
-    command -v apt-get >/dev/null || fail "$wished is missing; install Python 3.11 or newer"
-    fail "$wished is missing; install it with: apt-get install python3 python3-venv"
-  fi
+  local needed wished=${PYTHON:-python3} answer is_new_enough
+  read -r needed <"$root/.python-version"
+  local advice="install Python $needed or newer, for example with uv or from conda-forge, and select it as in: PYTHON=python$needed $program"
+  # A system's python3 is often older than the one that was installed beside it.
+  if [ -z "${PYTHON:-}" ] && command -v "python$needed" >/dev/null; then wished=python$needed; fi
+  command -v "$wished" >/dev/null || fail "$wished is missing; $advice"
   answer=$("$wished" -I -S -c '
 import sys
-print("%d.%d" % sys.version_info[:2], int(sys.version_info >= (3, 11)), getattr(sys, "_base_executable", "") or sys.executable)
-') || fail "$wished does not run"
-  read -r python_version new_enough python <<<"$answer"
-  [ "$new_enough" = 1 ] || fail "Python 3.11 or newer is needed, and $wished is $python_version; install a newer one, and select it as in: PYTHON=python3.12 $program"
-  [ -n "${PYTHON:-}" ] || prefer_optimised /usr/bin/python3
+is_new_enough = sys.version_info >= tuple(map(int, sys.argv[1].split(".")))
+print("%d.%d" % sys.version_info[:2], int(is_new_enough), getattr(sys, "_base_executable", "") or sys.executable)
+' "$needed") || fail "$wished does not run; $advice"
+  read -r python_version is_new_enough python <<<"$answer"
+  [ "$is_new_enough" = 1 ] || fail "$wished is $python_version; $advice"
   python_identity=$(interpreter_identity "$python") || fail "$python does not run"
-}
-
-# A Python that was built by hand, as pyenv does, mostly lacks the optimisations of Debian's, which starts our programs a
-# fifth sooner. Debian's is taken instead if it is of the same series (3.11) and can make a virtual environment. A .venv
-# that was made with the other one stays: something may be running from it.
-prefer_optimised() { # DEBIAN'S
-  local is_optimised='import sysconfig; assert "--enable-optimizations" in sysconfig.get_config_var("CONFIG_ARGS")'
-  local can_stand_in="import ensurepip, sys, venv; assert '%d.%d' % sys.version_info[:2] == '$python_version'"
-  [ -e /etc/debian_version ] && [ ! "$python" -ef "$1" ] || return 0
-  "$python" -I -S -c "$is_optimised" 2>/dev/null && return
-  [ "$venv/bin/python" -ef "$python" ] && return
-  if "$1" -I -S -c "$can_stand_in" 2>/dev/null; then python=$1; fi
 }
 
 # A virtual environment needs the module ensurepip, which Debian keeps in a package of its own.
 has_ensurepip() { "$python" -I -c 'import ensurepip, venv' 2>/dev/null; }
 
-ensurepip_package() {
-  case "$(basename "${PYTHON:-python3}")" in
-    python3.*) echo "python$python_version-venv" ;;
-    *) echo python3-venv ;;
-  esac
-}
+ensurepip_package() { echo "python$python_version-venv"; }
 
 ensure_ensurepip() {
   has_ensurepip && return

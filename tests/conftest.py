@@ -1,7 +1,5 @@
 """Fixtures for every test: the servers that `scripts/test` started, each test with a database or vhost of its own."""
 
-from __future__ import annotations
-
 import base64
 import gc
 import logging

@@ -7,8 +7,6 @@ process, which runs the tests that reach it. No source file changes. A second ru
 mistakes that survived, and appends their new results. A larger sample begins with the mistakes of a smaller one.
 """
 
-from __future__ import annotations
-
 import ast
 import copy
 import gc

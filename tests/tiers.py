@@ -15,8 +15,6 @@ A test's tier is decided by the first of these that applies:
 5. Otherwise it is in the default tier.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Generator
 from itertools import chain

@@ -8,8 +8,6 @@ The command finds the servers in ``PARSEGATE_TEST_AMQP_URL``, ``PARSEGATE_TEST_M
 go beside the servers' files. With ``--debug`` the servers' logs are shown at the end and that folder is kept.
 """
 
-from __future__ import annotations
-
 import argparse
 import ctypes
 import os

@@ -1,7 +1,5 @@
 """The state of one admission pass: which budgets are exhausted, and which jobs that blocks."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final

@@ -4,8 +4,6 @@ Any process may run it, under the admission lock. A job that a budget refuses is
 where it goes first. Smaller jobs that fit are admitted meanwhile.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 from uuid import UUID

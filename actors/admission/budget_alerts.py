@@ -1,7 +1,5 @@
 """Events and log warnings for budgets that reach a threshold or run out."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Any, Final

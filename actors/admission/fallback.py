@@ -3,8 +3,6 @@
 A local result costs nothing, so without these rules a short outage would take the whole backlog of a budget.
 """
 
-from __future__ import annotations
-
 from actors.admission.reservations import min_reservation, page_limits_of
 from actors.context import Context
 from domain.job.engines import Engine

@@ -1,7 +1,5 @@
 """Which pages a job pays for, what it reserves for them, and what becomes of it when a budget has no room."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from typing import Final

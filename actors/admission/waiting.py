@@ -1,7 +1,5 @@
 """One job's way through the admission queue."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Final
 

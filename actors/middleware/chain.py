@@ -1,7 +1,5 @@
 """The middleware chain, shared by RabbitMQ and embedded mode."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from dramatiq import Middleware

@@ -1,7 +1,5 @@
 """Adds the message's and job's ids to every log line of an actor."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Runs a job's next step in the thread that finished the last one, which saves a message (decision 0064)."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Collection

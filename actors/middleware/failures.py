@@ -1,7 +1,5 @@
 """Requeues or dead-letters a message whose actor raised."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Mapping

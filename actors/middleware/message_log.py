@@ -4,8 +4,6 @@ One thread per worker writes the entries once a second, because a commit per mes
 document. A killed worker therefore loses its last second of entries.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The imports are late for two reasons. Dramatiq's module creates a directory, and
 between processes only if it is imported after Dramatiq has named that directory.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Middleware that gives each message of a rate-limited actor its permits, and cleans up after it."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Fast worker shutdown: messages that are nearly done finish, and the rest are requeued."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import Final

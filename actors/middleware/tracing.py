@@ -1,7 +1,5 @@
 """Creates a span for each message, in its submission's trace."""
 
-from __future__ import annotations
-
 import threading
 from typing import Any
 

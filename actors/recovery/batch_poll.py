@@ -1,7 +1,5 @@
 """Polls many known provider jobs at once, by listing their ids. The list only saves calls: no result depends on it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Records dead-lettered submissions as failed jobs, since otherwise only RabbitMQ knows of them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from threading import Event

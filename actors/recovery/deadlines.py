@@ -4,8 +4,6 @@ A job gets `PARSEGATE_STUCK_AFTER_SECONDS` from its submission. Small plans run 
 so that period restarts for a pending job whenever a job ahead of it makes progress. A running job gets its own timeout.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Final
 

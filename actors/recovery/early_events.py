@@ -1,7 +1,5 @@
 """Handles a webhook that names a provider job before the response to its create call has been recorded."""
 
-from __future__ import annotations
-
 from actors.context import Context, log
 from actors.recovery.in_doubt import bind_provider_job
 from actors.recovery.late_events import record_rejected_event

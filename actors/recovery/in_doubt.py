@@ -1,7 +1,5 @@
 """Record the outcome of a create request. An unknown outcome is searched for; the request is never simply repeated."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -250,7 +248,7 @@ def fetch_hinted_job(provider: Provider, attempt: Attempt, instance: str) -> Pro
         return None
     try:
         provider_job = provider.get(attempt.hinted_job_id)
-    except (ProviderRejected, NotFound):
+    except ProviderRejected, NotFound:
         return None
     tags = provider_job.tags
     return provider_job if tags.instance == instance and tags.job_id == attempt.job_id else None

@@ -1,7 +1,5 @@
 """Records signed events that are late or match nothing. They change no job."""
 
-from __future__ import annotations
-
 from actors.context import Context, log
 from domain.job.polling import was_sent
 from domain.job.states import FINAL, AttemptState

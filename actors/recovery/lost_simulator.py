@@ -1,7 +1,5 @@
 """Resumes the jobs that an in-process simulator took with it when its process ended."""
 
-from __future__ import annotations
-
 from actors.context import Context
 from actors.recovery.retry import retry_job
 from domain.job.states import AttemptState

@@ -4,8 +4,6 @@ The result may be whole or assembled from ranges, and its job need not have ende
 and is added to the stored archive under the name that it has there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
@@ -80,8 +78,7 @@ def _complete_archive(context: Context, job: Job, follow_up: FollowUp) -> bool:
             return not _refetch_whole(context, follow_up) and _give_up(job, files)
         renew_lease = lease_renewer(context, lambda until: follow_ups.postpone(follow_up, until))
         downloads = DownloadPass(sources.open, archive, renew_lease)
-        # Threads would share the original's archive: on S3 each would break off the others' read, and the `zipfile` of
-        # Python 3.12 before 3.12.9 would lose its position.
+        # Threads would share the original's archive: on S3 each would break off the others' read.
         if sources.original is None:
             downloads.submit = download_threads_for(context, job)
         staged = downloads.stage(
@@ -164,7 +161,7 @@ class _Sources:
             return provider.fetch_links(provider_job_id, job.tier, job.options)
         except StoreUnavailable:
             raise
-        except (Missing, NotFound):
+        except Missing, NotFound:
             # A 404 in the first minutes may be part of the outage.
             return DownloadFailed("the provider no longer has the job", permanent=self.age >= FREQUENT_DOWNLOADS_FOR)
         except (Transient, Misconfigured, ProviderRejected) as error:

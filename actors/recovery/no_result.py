@@ -1,7 +1,5 @@
 """Decides what happens when a poll yields no result: poll again, send the document once more, or fail the job."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final

@@ -1,7 +1,5 @@
 """The cases in which a message to ingest a result leads to no request to the provider."""
 
-from __future__ import annotations
-
 from actors.admission.reservations import plan_again
 from actors.context import Context
 from domain.job.polling import was_stored

@@ -3,8 +3,6 @@
 Orphans appear after a database restore, or when an attempt was wrongly taken as never created.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from itertools import islice

@@ -6,8 +6,6 @@ cancel or delete, and its name and metadata may belong to another user. Only the
 can lend a job; a webhook never can.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from enum import Enum, auto
 from typing import Final

@@ -1,7 +1,5 @@
 """Handles unexpected exceptions in actors: the job is retried a few times and then fails."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 from uuid import UUID

@@ -1,7 +1,5 @@
 """Handles HTTP 402: a provider account without credits counts as an exhausted budget until it accepts a job."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from actors.admission.admission_pass import REJECTED_BY_POLICY, Shortage

@@ -1,7 +1,5 @@
 """Checks all due jobs together: polls the known ones, and searches the list for those in doubt and for orphans."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from typing import Final

@@ -1,7 +1,5 @@
 """Fetches a lost, damaged or incomplete result again, which is free while the provider keeps it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import replace

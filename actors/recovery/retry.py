@@ -1,7 +1,5 @@
 """Closes an attempt that gave no result and opens the job's next one, with a new reservation."""
 
-from __future__ import annotations
-
 from actors.admission.admission_pass import Shortage
 from actors.admission.reservations import defer, reserve_with_headroom
 from actors.context import Context

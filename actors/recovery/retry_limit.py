@@ -4,8 +4,6 @@ For example, a proxy may block one file's content. If no document gets through, 
 without a limit.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The last check before paying: use a result that the provider has already produced for the document."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
@@ -124,7 +122,7 @@ def _adopt_orphan(salvage: _Salvage) -> bool:
                 continue
             has_only_failed = False
             result.document()  # Raises if the pages are unusable.
-        except (ProviderRejected, NotFound):
+        except ProviderRejected, NotFound:
             has_only_failed = False  # deleted at the provider, or in another project
         except (ProviderUnavailable, InvalidResponse) as error:
             has_only_failed = False
@@ -189,7 +187,7 @@ def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
                 return False
             _store(salvage, stack, paid, parsed, why=f"provider job {provider_job_id} was already paid for")
             return True
-    except (ProviderRejected, NotFound, NoPages, CannotCut):
+    except ProviderRejected, NotFound, NoPages, CannotCut:
         return False  # deleted at the provider, a range after the document's end, or not divided by page
     except (ProviderUnavailable, InvalidResponse) as error:
         salvage.errors.append(error)

@@ -1,7 +1,5 @@
 """The search of the provider's job list, for one attempt or many, and the rules by which it proves a job absent."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta

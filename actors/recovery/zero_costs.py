@@ -1,7 +1,5 @@
 """Checks again on attempts that were settled at a reported cost of 0: the provider may report 0 until it has billed."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from uuid import UUID, uuid5

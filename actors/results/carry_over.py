@@ -1,7 +1,5 @@
 """Gives a retry or redo the pages that its document already has. A renewal parses the local ones again."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from typing import Final

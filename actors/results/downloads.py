@@ -5,8 +5,6 @@ the database or a permit, and adds the files in a fixed order: `placement` relie
 bytes.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait

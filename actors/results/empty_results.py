@@ -1,7 +1,5 @@
 """Checks an empty result of the provider against the document. `domain.result.empty_results` has the rule."""
 
-from __future__ import annotations
-
 from actors.context import Context, log
 from actors.results.parse_locally import parse_pages
 from domain.errors import Permanent, ProviderBusy, Waiting

@@ -4,8 +4,6 @@ While downloads fail, the job waits for about a minute, and what has arrived is 
 stored with a warning, and `actors.recovery.missing_files` takes over.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Follows a job's plan until only pages remain that need an attempt."""
 
-from __future__ import annotations
-
 from actors.admission.reservations import plan_job, step_aside
 from actors.context import Context
 from actors.results.carry_over import carry_over

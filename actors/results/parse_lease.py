@@ -1,7 +1,5 @@
 """Keeps a long local parse with one worker, until that worker finishes, stops or dies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar

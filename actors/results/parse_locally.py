@@ -1,7 +1,5 @@
 """Parses a document that was never sent with the local parser. The result is free and marked as `mock`."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Stores a part of a job's result: copied, parsed locally or bought. The last part completes the job."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from datetime import datetime

@@ -1,7 +1,5 @@
 """What the provider's cache holds, judging by this installation's requests. The provider does not label its hits."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Any

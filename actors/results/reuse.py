@@ -1,7 +1,5 @@
 """Gives a job its own copy of the pages that other jobs have paid for, so that no page is paid for twice."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from dataclasses import replace
 from hashlib import sha256

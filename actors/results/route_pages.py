@@ -6,8 +6,6 @@ Classifying holds no transaction and records nothing. Its outcome is committed i
 either has its local pages or is classified again.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from actors.admission.reservations import plan_job

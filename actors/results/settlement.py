@@ -1,7 +1,5 @@
 """Settles attempts at the cost that the provider reports, or at their reservation if it reports none."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The scheduler: enqueues work that is due and runs periodic upkeep. Any number of schedulers may run at once."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from threading import Event

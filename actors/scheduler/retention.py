@@ -1,7 +1,5 @@
 """Deletes finished documents, uploads and events older than `PARSEGATE_RETENTION_DAYS`, and leftover files."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta

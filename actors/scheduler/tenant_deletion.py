@@ -1,7 +1,5 @@
 """Carries out the deletion of tenants, step by step (`models.tenants.deletions.Step`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from threading import Event

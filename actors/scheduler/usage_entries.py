@@ -1,7 +1,5 @@
 """Keeps the stored usage entries up to date, so that reports stay fast."""
 
-from __future__ import annotations
-
 from threading import Event
 from typing import Final
 

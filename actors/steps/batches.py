@@ -1,7 +1,5 @@
 """Publishes one event per batch when its last job has ended."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from actors.context import LEASE, Context, log

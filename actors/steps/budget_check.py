@@ -1,7 +1,5 @@
 """Prices a document and queues it for admission against the budgets."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Erase a deleted document's files, both in our store and at the provider."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Final

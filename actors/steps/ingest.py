@@ -1,7 +1,5 @@
 """Polls the provider for a job's attempt and stores the result. A webhook only triggers the poll."""
 
-from __future__ import annotations
-
 from actors.admission.admit import admit_after
 from actors.context import Context, log
 from actors.recovery.early_events import bind_if_early, remember_hint

@@ -1,7 +1,5 @@
 """Applies a signed "003" webhook, if it names the provider job that its job is waiting for."""
 
-from __future__ import annotations
-
 from actors.context import Context, log
 from actors.recovery.late_events import record_late_event, record_rejected_event
 from actors.results.parts import AttemptEnd, store_part

@@ -4,8 +4,6 @@ Paying takes two steps. The `submitting` state is committed before the create ca
 If the outcome is unknown, the provider's job list can be searched for that id (`actors.recovery.in_doubt`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Accepts a submit message: creates the job and stores the document before the message is acknowledged."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -88,7 +86,7 @@ def _is_source_corrected(context: Context, job: Job) -> bool:
     staged = staged_path(job.job_id)
     try:
         content = _download(context, job.document, staged)
-    except (RequestRejected, SourceUnavailable, Waiting):
+    except RequestRejected, SourceUnavailable, Waiting:
         return False
     context.store.discard(staged)
     return content.sha256 != job.document.raw_sha256 and _fits(context, job.document, content)

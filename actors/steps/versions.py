@@ -1,7 +1,5 @@
 """Caches the provider's parser versions for the gateway, which may have neither the provider's URL nor its key."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from actors.context import Context, log

@@ -3,8 +3,6 @@
 celery --app bench.peers.celery_app worker --concurrency 4
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from celery import Celery, Task

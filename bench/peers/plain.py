@@ -3,8 +3,6 @@
 dramatiq bench.peers.plain --processes 2 --threads 4
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import dramatiq

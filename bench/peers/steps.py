@@ -9,8 +9,6 @@ It fetches and stores what Parsegate does: the job with every expansion, and eve
 It keeps the Markdown, the pages as JSON, and a ZIP archive of the response's parts and the files.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """Typeset pages, route each of them alone, and count the kept pages that differ from their source."""
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import io

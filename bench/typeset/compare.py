@@ -1,7 +1,5 @@
 """Compare a page's Markdown, as a reader sees it once it is rendered, with the page's source."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from difflib import SequenceMatcher
 from itertools import accumulate

@@ -4,8 +4,6 @@ Each file in ``texts/`` has one sentence or heading (``# ``) on a line. ``{decim
 ``~`` stands between a Chinese or Japanese character and a Latin one, where some writers put a space.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path

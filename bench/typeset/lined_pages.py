@@ -1,7 +1,5 @@
 """Compose pages whose line ends carry meaning: ruled cells with several lines, listings, addresses and references."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """Compose pages at random: their text, and how it is to be set."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

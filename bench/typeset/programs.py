@@ -1,7 +1,5 @@
 """Set pages with Chromium, LibreOffice and pdfTeX. Each function writes one PDF, with a page for each page given."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Callable, Mapping, Sequence

@@ -4,8 +4,6 @@ Releases up to 0.13.1 took it for a folder's name. Data that they stored there s
 for again.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import re
@@ -28,7 +26,7 @@ def _has_entry(folder: Path, prefix: str = "") -> bool:
     """Whether a name in the folder starts with the prefix. An unreadable folder may have one."""
     try:
         return any(entry.name.startswith(prefix) for entry in folder.iterdir())
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     except OSError:
         return True

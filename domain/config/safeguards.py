@@ -1,7 +1,5 @@
 """Finds variables that were probably meant as a safeguard. Ignoring one could upload a document, or pay for it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from difflib import SequenceMatcher

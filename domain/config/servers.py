@@ -4,8 +4,6 @@ The gateway and the actors both connect to RabbitMQ and may not import each othe
 without importing pika.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 from urllib.parse import parse_qs, quote, unquote, urlsplit

@@ -1,7 +1,5 @@
 """Read settings from ``.env`` and secret files, and describe invalid settings."""
 
-from __future__ import annotations
-
 import difflib
 import io
 import re

@@ -1,7 +1,5 @@
 """The setting that limits each tenant's storage, and sizes in human units."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

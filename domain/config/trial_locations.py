@@ -1,7 +1,5 @@
 """Where the trial's data is when there is live data too."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Parsers for setting values. Each raises `ValueError` with a message that is shown after the setting's name."""
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from ipaddress import ip_network
@@ -73,7 +71,7 @@ def parse_networks(text: object) -> object:
 def parse_time_zone(text: object) -> ZoneInfo:
     try:
         return ZoneInfo(str(text).strip())
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         raise ValueError("must be the name of a time zone, such as Europe/Berlin") from None
 
 

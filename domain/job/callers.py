@@ -1,7 +1,5 @@
 """Tells the requests of ``parse`` and ``compare`` from all others, because a later run may withdraw only those."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 from uuid import UUID, uuid4

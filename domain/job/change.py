@@ -1,7 +1,5 @@
 """The input and output of a transition: a job's snapshot, and the change to make to it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The columns that an event may write. `models.tables` describes them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any, TypedDict

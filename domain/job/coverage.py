@@ -1,7 +1,5 @@
 """Which pages a job still needs, and how a newly parsed part joins the pages that it has."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from uuid import UUID

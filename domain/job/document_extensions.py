@@ -1,7 +1,5 @@
 """The extensions from which the provider takes a file's type."""
 
-from __future__ import annotations
-
 from pathlib import PurePosixPath
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Parsed documents and page counts, independent of the parser that produced them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final

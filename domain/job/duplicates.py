@@ -1,7 +1,5 @@
 """The keys that identify duplicate submissions, so that the same work is paid for once."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -7,8 +7,6 @@ Counting finds it, in `parsegate_local.file_types.encoded_text`, and gives it th
 `domain.job.local_kinds` has it parsed locally.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Chooses between the provider and the local parser."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from domain.settings import Mode

@@ -1,7 +1,5 @@
 """Everything that can happen to a job. `domain.job.transitions` decides what each event changes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final, dataclass_transform

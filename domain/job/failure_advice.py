@@ -1,7 +1,5 @@
 """A job's message for people. The stored one may be only the provider's own words, which the SDK's routes return."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from domain.errors import SIMULATOR_NO_OCR, TRANSIENT_FAILURES

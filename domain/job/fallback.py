@@ -1,7 +1,5 @@
 """Tells a fallback from a local result that was intended. Both have the provenance `mock`."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from domain.job.local_only import own_mode

@@ -3,8 +3,6 @@
 Each schedule depends only on the follow-up's age, so a lost or repeated message does not change it.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 from enum import StrEnum
 from typing import Final

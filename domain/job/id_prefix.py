@@ -1,7 +1,5 @@
 """Abbreviated job ids. Job ids are random, so their first digits tell them apart."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

@@ -3,8 +3,6 @@
 It binds the commands, the dashboard's upload, retries and redos. A program's submission gets what it asks for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

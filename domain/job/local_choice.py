@@ -4,8 +4,6 @@ A job that was accepted under such a choice gets local mode as its own, so no la
 missing API key and a fallback are no choices. `models.jobs.local_choices` finds the earlier ones.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 

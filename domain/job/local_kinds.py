@@ -4,8 +4,6 @@
 kind only if its rule applies to the request, so later steps go by the kind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple, Protocol
 

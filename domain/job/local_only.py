@@ -3,8 +3,6 @@
 `domain.job.transitions` enforces this, by refusing to start the upload. Every job of such a document has the tag.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from typing import Final, Protocol

@@ -5,8 +5,6 @@ local pages are not what it asked for. A job that asks for the provider under th
 `PARSEGATE_MODE=local` is no switch.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final

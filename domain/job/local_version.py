@@ -1,7 +1,5 @@
 """The version of the local parser, and which results it outdates. No new job takes over outdated pages."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Final

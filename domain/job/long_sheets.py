@@ -4,8 +4,6 @@ A sheet is one page, and the provider drops a page's text beyond 64 KB. `parsega
 such files, and `domain.job.local_kinds` has them parsed locally.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 

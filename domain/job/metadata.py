@@ -1,7 +1,5 @@
 """A submission's `metadata`: the caller's own string pairs, which Parsegate stores and returns but never reads."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 from pydantic import PlainValidator, WithJsonSchema

@@ -6,8 +6,6 @@ type that no parser reads. `parsegate_local.file_types.non_documents` detects th
 them parsed locally.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from domain.job.documents import NON_DOCUMENT

@@ -3,8 +3,6 @@
 It is in the job's row, because a plan is made under a lock, where no file may be read. The copy then verifies it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace

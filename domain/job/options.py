@@ -6,8 +6,6 @@ inside a section pass through. Options that are known to cost an unknown amount 
 bill would break the budget.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Annotated, Any, Final, Literal, get_args
 

@@ -1,7 +1,5 @@
 """The page classifier's verdicts: which pages of a document are easy enough for the local parser, and why not."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """The `page_ranges` option: which pages of a document a request selects."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Sets of page numbers, kept as ranges so that an open end costs nothing."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

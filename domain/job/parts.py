@@ -1,7 +1,5 @@
 """A part is some of a job's pages: copied, parsed locally or bought. Every result is stored as one or more parts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime

@@ -4,8 +4,6 @@ A job pays for a page only if it is in `Plan.buy`: the document's earlier result
 local, and no other job has it or is paying for it. `domain.job.sharing` says what counts as another job having it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

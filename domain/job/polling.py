@@ -1,7 +1,5 @@
 """Rules for polling: which provider jobs a job knows, when one is polled next, and when it counts as stuck."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from math import ceil, log2

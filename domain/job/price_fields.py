@@ -1,7 +1,5 @@
 """Refuses fields that would change a request's price, but are in a place where they have no effect."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Names a provenance for people. JSON has the codes, in which `local` means routing and `mock` has several meanings."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from domain.job.states import Provenance

@@ -1,7 +1,5 @@
 """Turns a job's stored options into those that the provider takes, with the same meaning."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ A request for the whole job carries the caller's own options. The provider then 
 caller's request, and its cache can answer it. Any other request names a range.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Any, Final

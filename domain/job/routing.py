@@ -1,7 +1,5 @@
 """The rules of `routing=auto`: which requests it may apply to, and how a job explains that it did not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The rows that the rules read. `models.tables` describes the columns, and its models match these protocols."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """Which pages of another job with the same work key a job may take. `docs/spending.md` lists the exceptions."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

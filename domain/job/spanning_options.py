@@ -1,7 +1,5 @@
 """Which options have outputs that span pages. A result that was made with one cannot be divided by page."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@
 leaves either for `reserved` only on proof that the provider created nothing.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

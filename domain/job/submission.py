@@ -1,7 +1,5 @@
 """A submission: a request to parse one document, received as a message or over HTTP."""
 
-from __future__ import annotations
-
 import json
 import posixpath
 import re

@@ -4,8 +4,6 @@ Events may arrive late, twice or out of order, from a process that was frozen fo
 the states that it applies to, and an event about an attempt never touches the job on behalf of another attempt.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import singledispatch

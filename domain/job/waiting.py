@@ -1,7 +1,5 @@
 """What a deferred job waits for. The API, the dashboard and the commands all go by this."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 

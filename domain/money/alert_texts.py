@@ -4,8 +4,6 @@ See https://docs.slack.dev/messaging/formatting-message-text. Slack reads ``<!ch
 so ``&``, ``<`` and ``>`` are escaped. It has no escape for ``*`` and ``_``, but leaves them alone in inline code.
 """
 
-from __future__ import annotations
-
 from decimal import Decimal
 from html import escape
 from typing import Final

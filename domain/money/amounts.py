@@ -3,8 +3,6 @@
 1 credit is 1,000 millicredits. The dollar price of a credit is in `domain.money.prices`.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 This reserves nothing. Only the ledger's UPDATE decides, and other jobs may use the remaining budget first.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ An attempt reserves in every budget that applies to it, or in none. A day or mon
 `PARSEGATE_BUDGET_TIMEZONE`. With daylight saving a day has 23 to 25 hours; windows never overlap or leave gaps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta

@@ -1,7 +1,5 @@
 """What a billing discrepancy means: the price that was expected, a wrong configured price, and what to do."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """The price of a document before it is submitted, as quotes and the early budget check need it."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from domain.job.documents import PageCount

@@ -14,8 +14,6 @@ interval), but never below the amount already spent or reserved.
 No amount exceeds what the limits allow. `reaches_limit_at` says when demand reaches the window's limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

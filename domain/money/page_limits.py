@@ -1,7 +1,5 @@
 """The page limit that a job reserves and sends to the provider: its estimate, plus the headroom the budget allows."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass

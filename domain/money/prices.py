@@ -4,8 +4,6 @@ The provider's newest list applies, for the plan in `PARSEGATE_PLAN`. Older list
 it was upgraded. `PARSEGATE_PRICES` and `PARSEGATE_USD_PER_CREDIT` override every list and may have start dates.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -4,8 +4,6 @@ Every page is priced at the most expensive tier that the options can reach, with
 rejects anything that cannot be priced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final

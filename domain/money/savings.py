@@ -3,8 +3,6 @@
 Where the truth is unknown, they give the lower figure. `docs/spending.md` states them for users.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

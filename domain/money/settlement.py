@@ -1,7 +1,5 @@
 """Decide an attempt's settlement amount from the provider's bill, and detect billing discrepancies."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,14 +1,9 @@
 """Finds the jobs of a selection that are free, because another one buys the same pages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def mark_duplicates(items: Iterable[T], key_of: Callable[[T], str | None]) -> Iterator[tuple[T, bool]]:
+def mark_duplicates[T](items: Iterable[T], key_of: Callable[[T], str | None]) -> Iterator[tuple[T, bool]]:
     """Yield each item, and whether an earlier one has its purchase key. An item without a key is no duplicate."""
     seen: set[str | None] = set()
     for item in items:

@@ -1,7 +1,5 @@
 """Decides whether a quoted price is the most that a submission can cost."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """An account's limits: the configured ones combined with what was learned from 429 responses. Pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime

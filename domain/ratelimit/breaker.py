@@ -6,8 +6,6 @@ transient errors count as failures: a rejected request says nothing about the en
 the rate limiter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Bulkheads: per-process concurrency limits that keep slow work of one kind or tenant from taking every thread."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import threading

@@ -10,8 +10,6 @@ A 429 says nothing about the limit: not its size, its window, its algorithm or t
 4. Then it is lifted, as a test. If the provider refuses again, the next hold is longer. If not, it is forgotten.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right, insort
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Shares a worker's parser processes among tenants, and keeps its threads from queueing behind slow documents."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import Counter

@@ -6,8 +6,6 @@ number fewer than `count`. The provider then never sees more, whatever the netwo
 process that stays silent for longer than `PERMIT_LEASE`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -1,18 +1,15 @@
 """Threads that the tenants of a process share for work that mostly waits, such as downloads."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import Future
 from queue import SimpleQueue
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 MAX_THREADS: Final = 32
 THREAD_NAME: Final = "download"
 
-T = TypeVar("T")
 _Task = tuple[str, Callable[[], Any], Future[Any]]
 
 
@@ -30,7 +27,7 @@ class SharedThreads:
         self._thread_count = 0
         self._tasks = SimpleQueue[_Task | None]()
 
-    def try_submit(self, tenant: str, work: Callable[[], T]) -> Future[T] | None:
+    def try_submit[T](self, tenant: str, work: Callable[[], T]) -> Future[T] | None:
         """Start `work` in a thread now. Return None if the process or the tenant has no thread to spare."""
         with self._lock:
             if not self._has_room(tenant):

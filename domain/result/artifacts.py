@@ -1,7 +1,5 @@
 """Artifacts: the files that the provider offers behind links, such as images, spreadsheets and the output PDF."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 import unicodedata

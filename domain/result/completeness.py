@@ -1,11 +1,7 @@
 """Whether a result is complete, and the warnings that tell a user what is missing and how to get it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Final
-
-from typing_extensions import TypedDict
+from typing import Final, TypedDict
 
 from domain.job.page_sets import PageSet
 

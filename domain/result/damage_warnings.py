@@ -3,8 +3,6 @@
 Stored jobs have them only as text. After rewording one, keep its old text in `DAMAGE_WARNINGS`.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 EXTRACT_ADVICE: Final = (

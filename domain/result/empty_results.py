@@ -5,8 +5,6 @@ does, because it may be rightly empty, and would be paid for again and again. No
 has the provider leave out text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Set
 from dataclasses import replace

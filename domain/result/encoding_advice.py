@@ -1,7 +1,5 @@
 """The advice that follows the local parser's guess of an encoding."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Which page an image is from. The provider lists images without their pages, so names and links have to tell."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final

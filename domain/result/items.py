@@ -1,7 +1,5 @@
 """A result's items in the provider's form, for results that did not come from the provider."""
 
-from __future__ import annotations
-
 import csv
 import html
 import io

@@ -1,7 +1,5 @@
 """Tells the warnings that fetching a paid result again may end from those that it cannot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

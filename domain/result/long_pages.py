@@ -1,7 +1,5 @@
 """Finds paid pages that the provider may have cut. It drops a page's text beyond 64 KB, without an error."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """A page's header and footer, which the provider returns beside its Markdown."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The warning that a result carries for as long as some of its files are missing."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

@@ -6,8 +6,6 @@ Stored jobs have that summary only as text, and `with_current_summary` finds it 
 every form that was ever stored, or a job would keep warnings about pages that it no longer has.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

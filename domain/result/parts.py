@@ -3,8 +3,6 @@
 Each part has the files of a small result. A page is that of the last part that has it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """The warning about a paid result of text that states no encoding. The provider takes none, so it had to guess."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from domain.job.rows import JobRow

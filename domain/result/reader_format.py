@@ -1,7 +1,5 @@
 """How LlamaIndex's reader wants pages written and joined: v1 options that v2 dropped, so Parsegate applies them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace

@@ -3,8 +3,6 @@
 That applies to results from the local parser, the "003" pipeline and release 0.1.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final

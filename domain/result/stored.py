@@ -1,7 +1,5 @@
 """The stored form of a result: JSON, page by page."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any, Final

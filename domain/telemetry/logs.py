@@ -1,7 +1,5 @@
 """Logging to standard error: JSON lines, or readable lines on a terminal."""
 
-from __future__ import annotations
-
 import logging
 import sys
 import threading
@@ -44,7 +42,7 @@ def _add_context(logger: object, method: str, record: MutableMapping[str, Any]) 
 def _to_json(logger: object, method: str, record: MutableMapping[str, Any]) -> str:
     try:
         return write_json(record).decode()
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return write_json({"event": "log record not serializable", "said": repr(record)[:1000]}).decode()
 
 

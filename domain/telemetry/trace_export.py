@@ -1,7 +1,5 @@
 """Export spans over OTLP/HTTP, configured by the `OTEL_` variables. Requires the ``otel`` extra."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from typing import Final

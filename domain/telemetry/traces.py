@@ -4,8 +4,6 @@ Messages therefore carry no trace context, and work that a webhook or the schedu
 trace. Nothing is recorded unless the environment names a collector.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Mapping

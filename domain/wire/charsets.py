@@ -1,7 +1,5 @@
 """Reads the names of charsets, also from a `Content-Type` header."""
 
-from __future__ import annotations
-
 import codecs
 import re
 from typing import Final
@@ -34,7 +32,7 @@ def codec_name(label: str | None) -> str | None:
     try:
         name = _web_codec_name(label) or codecs.lookup(label).name
         "".encode(name)  # fails for codecs such as base64
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return None
     name = _web_codec_name(name) or name  # for Python's own labels, such as "latin_1"
     return None if _NOT_CHARSETS.fullmatch(name) else _SUPERSETS.get(name, name)

@@ -1,7 +1,5 @@
 """Reads the compression that a `Content-Encoding` header states."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

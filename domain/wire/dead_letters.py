@@ -3,8 +3,6 @@
 Parsegate puts the reason in its own header. RabbitMQ uses ``x-death`` when it dead-letters a message itself.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping
@@ -158,7 +156,7 @@ def _readable_fields(body: bytes) -> dict[str, Any]:
     """Return a submission's fields. Parsing is lenient, so that the sender of invalid JSON is notified too."""
     try:
         fields = json.loads(body.decode("utf-8-sig", "replace"), strict=False)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     match fields:
         case {"args": [dict(kwargs)]} | {"kwargs": dict(kwargs)} | dict(kwargs):
@@ -210,7 +208,7 @@ def redact_urls(text: str) -> str:
 def _from_timestamp(timestamp: int) -> datetime | None:
     try:
         return datetime.fromtimestamp(timestamp, UTC)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         return None  # out of range
 
 

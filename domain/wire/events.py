@@ -7,10 +7,8 @@ import json
 from collections.abc import Mapping
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, Final, NotRequired, Required
+from typing import Any, Final, NotRequired, Required, TypedDict
 from uuid import UUID, uuid4, uuid5
-
-from typing_extensions import TypedDict
 
 from domain.clock import format_utc
 

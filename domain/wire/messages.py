@@ -5,8 +5,6 @@ and trusts its options, so `validate_message` accepts only the messages that bel
 A submission may also be plain JSON: its fields alone, without Dramatiq's envelope.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Encrypt values kept in the database or by third parties, with NaCl's SecretBox (XSalsa20 and Poly1305)."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode, b64encode
 from collections.abc import Sequence
@@ -34,7 +32,7 @@ def unseal(secret_keys: Sequence[bytes], sealed: str, purpose: str = DEFAULT_PUR
     for key in secret_keys:
         try:
             return json.loads(_box(key, purpose).decrypt(b64decode(sealed)))
-        except (CryptoError, ValueError):
+        except CryptoError, ValueError:
             continue
     raise BadSetting("cannot decrypt a stored secret; add the key that encrypted it to PARSEGATE_SECRET_KEY")
 

@@ -1,7 +1,5 @@
 """Sign and verify webhooks, and derive their secrets. Signatures cover the raw bytes; comparison is constant-time."""
 
-from __future__ import annotations
-
 import hmac
 import re
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """Strict JSON: rejects values that other parsers or the database would fail on or read differently."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

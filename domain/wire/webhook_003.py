@@ -3,8 +3,6 @@
 One secret signs the events of all jobs, so only the signed body ties an event to a job.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum

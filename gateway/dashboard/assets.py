@@ -1,7 +1,5 @@
 """The dashboard's static files. Only the listed files are served, and no page loads anything from another host."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """The list of billing discrepancies, and one discrepancy."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from decimal import Decimal
 from typing import Any, Final

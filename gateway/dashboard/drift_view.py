@@ -1,7 +1,5 @@
 """Display data for billing discrepancies."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final

@@ -1,10 +1,8 @@
 """Parses what people type into the dashboard's forms. Each error message names the field by its label."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from enum import StrEnum
-from typing import Final, TypeVar
+from typing import Final
 from zoneinfo import ZoneInfo
 
 from domain.clock import format_local
@@ -15,8 +13,6 @@ from domain.spelling import canonical_name
 from domain.time_ranges import DEADLINE_RULE, parse_deadline
 
 MAX_NAME_LENGTH: Final = 200
-
-E = TypeVar("E", bound=StrEnum)
 
 
 def parse_name(label: str, text: str) -> str:
@@ -33,7 +29,7 @@ def parse_user(text: str) -> CallerId:
         raise RequestRejected(f"The user id must be {ID_RULE}.") from None
 
 
-def parse_choice(label: str, text: str, choices: type[E]) -> E:
+def parse_choice[E: StrEnum](label: str, text: str, choices: type[E]) -> E:
     try:
         return choices(canonical_name(text, choices))
     except ValueError:

@@ -1,7 +1,5 @@
 """Collects the errors of a form's fields, so that a page can show all of them, each beside its field."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final

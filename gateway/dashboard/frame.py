@@ -1,7 +1,5 @@
 """The base class and helpers shared by dashboard pages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 

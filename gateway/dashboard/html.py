@@ -1,7 +1,5 @@
 """Template rendering, with autoescaping, errors for undefined variables, and a strict content security policy."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from http import HTTPStatus
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A job's summary, shared by the job list and the job page."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Sends a request without a session to the login page, which says what was not done and then leads back."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Display data for today's budgets, and spending by hour and tenant."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

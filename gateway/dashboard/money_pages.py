@@ -1,7 +1,5 @@
 """The list of budgets."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The navigation: five sections, each with the pages that a token may open."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """The usage page: a period's spending, savings and jobs by state, and their CSV export."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The dashboard's route table, and logging in and out."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -1,11 +1,9 @@
 """Splits a list that has no cursor into numbered pages. The macro `pager` shows the links."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import falcon.asgi
 
@@ -16,11 +14,9 @@ from gateway.http.urls import url
 MAX_PAGES: Final = 500
 """A page also reads the rows before it, so its number needs a bound."""
 
-Row = TypeVar("Row")
-
 
 @dataclass(frozen=True)
-class Listed(Generic[Row]):
+class Listed[Row]:
     """One page of a list. `previous` and `next` are the URLs of its neighbours, if there are any."""
 
     rows: Sequence[Row]
@@ -43,11 +39,11 @@ class Paging:
         self._query = text_params(req, [parameter for parameter in req.params if parameter != "done"])
         self._number = IntParameter(f"{name}_page", "The page's number.", default=1, maximum=MAX_PAGES).parse(req)
 
-    def read(self, first_rows: Callable[[int], Sequence[Row]]) -> Listed[Row]:
+    def read[Row](self, first_rows: Callable[[int], Sequence[Row]]) -> Listed[Row]:
         """Return the page of a stored list. `first_rows` reads up to a given number of rows from its start."""
         return self.cut(first_rows(self._number * self._size + 1))
 
-    def cut(self, rows: Sequence[Row]) -> Listed[Row]:
+    def cut[Row](self, rows: Sequence[Row]) -> Listed[Row]:
         """Return the page, or the last one if the list has become shorter."""
         last = max(1, math.ceil(len(rows) / self._size))
         number = min(self._number, last)

@@ -1,7 +1,5 @@
 """Which retries the dashboard offers: none that would fail again, and no purchase of a file that stays local."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from domain.errors import FAILURES_BEFORE_PARSING, NotFound, RequestConflict, StoreUnavailable, Waiting
@@ -78,7 +76,7 @@ def offers_purchase(dependencies: Dependencies, last: Job) -> bool:
         check_offer(dependencies, last, is_purchase=True)
     except RequestConflict:
         return False
-    except (StoreUnavailable, Waiting):
+    except StoreUnavailable, Waiting:
         return False  # The file cannot be checked now, and the rest of the page does not need it.
     return True
 

@@ -1,7 +1,5 @@
 """Says whether a job's file was uploaded to the provider, with the facts that `parsegate sent` shows."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 from uuid import UUID

@@ -1,7 +1,5 @@
 """The rate limits in words, for the status page."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

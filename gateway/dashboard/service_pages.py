@@ -1,7 +1,5 @@
 """Operator pages: mode and rate limits, dead letters, and rejected webhooks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import timedelta

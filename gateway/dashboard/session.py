@@ -5,8 +5,6 @@ An admin session can create tokens, which the audit log records.
 The token is looked up on every request, so revoking it ends its sessions. So is whether the session was logged out of.
 """
 
-from __future__ import annotations
-
 import hmac
 import secrets
 from collections.abc import Callable, Sequence

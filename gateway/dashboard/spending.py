@@ -1,7 +1,5 @@
 """Spending and savings of a period, grouped by tenant, user, token or tag, for the home and usage pages."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

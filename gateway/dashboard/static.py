@@ -1,7 +1,5 @@
 """Serves the dashboard's assets."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import falcon

@@ -1,7 +1,5 @@
 """The field with which an admin limits a page to one tenant."""
 
-from __future__ import annotations
-
 from domain.errors import RequestRejected
 from domain.reach import Reach
 from gateway.dashboard.money import Viewer

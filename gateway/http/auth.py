@@ -1,7 +1,5 @@
 """Authentication and scopes: bearer tokens for the API, sessions for the dashboard."""
 
-from __future__ import annotations
-
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

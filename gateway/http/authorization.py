@@ -1,7 +1,5 @@
 """Which jobs a token may read and change."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 from domain.errors import NotFound

@@ -1,9 +1,7 @@
 """Reads request bodies within size limits, and parses strict JSON."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterable, AsyncIterator
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import falcon.asgi
 from pydantic import BaseModel, ValidationError
@@ -33,7 +31,6 @@ __all__ = [
     "validate_object",
 ]
 
-_Model = TypeVar("_Model", bound=BaseModel)
 
 SMALL_BODY_BYTES: Final = 16 * 1024
 """Bodies up to this size need no quota: the connection limit bounds them, and large ones cannot crowd them out."""
@@ -140,7 +137,7 @@ def parse_json_body(body: bytes) -> Any:
         raise Problem(400, "malformed_json", f"Invalid request body: {error}") from None
 
 
-def validate_object(model: type[_Model], value: object, what: str = "The request body") -> _Model:
+def validate_object[Model: BaseModel](model: type[Model], value: object, what: str = "The request body") -> Model:
     """Validate a JSON value by its model. `what` names the value at the start of a sentence.
 
     Raises:

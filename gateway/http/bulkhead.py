@@ -1,7 +1,5 @@
 """An async bulkhead: limits concurrent work in this process, so that no tenant or token starves the others."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Hashable, Sequence

@@ -4,8 +4,6 @@ That person cannot change a setting or look up an id. So each message is one sen
 response's `code` and the job have the details for the operator.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

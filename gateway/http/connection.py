@@ -3,8 +3,6 @@
 After a disconnect, Falcon's stream just ends, as if the body were complete.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Final
 

@@ -4,8 +4,6 @@ Falcon's parser refuses part headers that common clients send, and has no option
 headers while the parser reads them, which depends on how Falcon 4 uses its reader.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from contextlib import suppress
@@ -74,7 +72,7 @@ def decode_json_field(part: BodyPart, text: str) -> list[str]:
     """
     try:
         value = parse_json(text) if _JSON_TYPE.match(part.content_type) else None
-    except (ValueError, MediaMalformedError):
+    except ValueError, MediaMalformedError:
         return [text]
     if isinstance(value, str):
         return [value]

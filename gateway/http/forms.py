@@ -1,7 +1,5 @@
 """Reads ``multipart/form-data`` requests as a stream: text fields are collected, and files go to a callback."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterable, Awaitable, Callable, Collection
 from typing import Final
 
@@ -70,7 +68,7 @@ def file_missing() -> RequestRejected:
 def _charset(part: BodyPart) -> str | None:
     try:
         return stated_charset(part.content_type)
-    except (UnicodeDecodeError, falcon.MediaMalformedError):
+    except UnicodeDecodeError, falcon.MediaMalformedError:
         return None
 
 

@@ -4,8 +4,6 @@ A key maps to a UUID. A submission without an id takes that UUID, so the submiss
 submission has its own id, the key is bound to that id in the database.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from datetime import datetime

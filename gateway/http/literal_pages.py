@@ -1,7 +1,5 @@
 """Which pages of a result must not be read as CommonMark when they are turned into HTML."""
 
-from __future__ import annotations
-
 from domain.job.documents import PageCount, ParsedPage
 from domain.job.states import FROM_PROVIDER
 from models.tables import Job

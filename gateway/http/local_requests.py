@@ -1,7 +1,5 @@
 """Tells a request from the installation's own network from one that may come from the internet."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address, ip_address
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reads the fields of a request's query, and of a body that its route does not require."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from typing import Any, Final
@@ -49,7 +47,7 @@ async def _body_fields(req: falcon.asgi.Request, body: bytes) -> list[tuple[str,
         if re.match(rb"\s*[\w.%\[\]-]+=", body):
             return list(parse_qsl(body.decode().strip()))
         parsed = parse_json(body)
-    except (ValueError, falcon.HTTPError):
+    except ValueError, falcon.HTTPError:
         return None
     return list(parsed.items()) if isinstance(parsed, dict) else None
 

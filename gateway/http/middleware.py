@@ -1,7 +1,5 @@
 """Per-request middleware and helpers: correlation id, security headers, access log and raw headers."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable

@@ -1,13 +1,11 @@
 """Query parameters, declared once for both parsing and OpenAPI. An invalid value raises a `Problem`."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable
 from dataclasses import KW_ONLY, dataclass
 from datetime import UTC, datetime
 from types import GenericAlias
-from typing import Annotated, Any, Final, Generic, Literal, TypeVar
+from typing import Annotated, Any, Final, Literal
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -22,7 +20,6 @@ from gateway.http.problems import Problem
 from gateway.http.text_formats import TimeBoundText, TimeText
 from gateway.openapi.description import Parameter
 
-_Choice = TypeVar("_Choice", bound=str)
 _Seconds = Annotated[float, Field(ge=0, allow_inf_nan=False)]
 _SECONDS: Final = TypeAdapter[float](_Seconds)
 
@@ -175,20 +172,20 @@ class BoolParameter(QueryParameter):
 
 
 @dataclass(frozen=True, kw_only=True)
-class ChoiceParameter(QueryParameter, Generic[_Choice]):
+class ChoiceParameter[Choice: str](QueryParameter):
     """An optional choice among strings or the members of a `StrEnum`.
 
     Case, spaces, hyphens and underscores are ignored unless `is_exact`.
     """
 
-    choices: Iterable[_Choice]
+    choices: Iterable[Choice]
     is_exact: bool = False
 
-    def parse(self, req: falcon.asgi.Request) -> _Choice | None:
+    def parse(self, req: falcon.asgi.Request) -> Choice | None:
         text = self._text(req)
         return None if text is None else self.choose(text)
 
-    def choose(self, text: str) -> _Choice:
+    def choose(self, text: str) -> Choice:
         name = text if self.is_exact else canonical_name(text, self.choices)
         for choice in self.choices:
             if choice == name:
@@ -202,19 +199,19 @@ class ChoiceParameter(QueryParameter, Generic[_Choice]):
 
 
 @dataclass(frozen=True, kw_only=True)
-class ChoicesParameter(QueryParameter, Generic[_Choice]):
+class ChoicesParameter[Choice: str](QueryParameter):
     """Any number of choices, given as repeated parameters or comma-separated. Each counts once."""
 
-    choices: Iterable[_Choice]
+    choices: Iterable[Choice]
 
-    def parse(self, req: falcon.asgi.Request) -> tuple[_Choice, ...]:
+    def parse(self, req: falcon.asgi.Request) -> tuple[Choice, ...]:
         given = req.params.get(self.name, [])
         texts = [given] if isinstance(given, str) else given
         names = [name for text in texts for name in text.split(",")]
         return tuple(dict.fromkeys(self._one.choose(name) for name in names))
 
     @property
-    def _one(self) -> ChoiceParameter[_Choice]:
+    def _one(self) -> ChoiceParameter[Choice]:
         return ChoiceParameter(self.name, self.description, choices=self.choices, rejection=self.rejection)
 
     def _schema(self) -> Any:
@@ -260,7 +257,7 @@ class TimeParameter(QueryParameter):
             # An unescaped plus sign arrives as a space. Any character is valid between the date and the time.
             parsed = datetime.fromisoformat(text.replace(" ", "+"))
             return parsed.replace(tzinfo=UTC) if parsed.tzinfo is None else parsed.astimezone(UTC)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise self._must_be("a timestamp, such as 2026-11-25T18:00:00Z") from None
 
     def _schema(self) -> Any:

@@ -3,13 +3,11 @@
 Internal errors get a generic message and a correlation id. The details go only to the log.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from http import HTTPStatus
-from typing import Annotated, Any, Final, Literal, NotRequired
+from typing import Annotated, Any, Final, Literal, NotRequired, TypedDict
 from urllib.parse import quote
 from uuid import UUID
 
@@ -17,7 +15,6 @@ import falcon
 import falcon.asgi
 import structlog
 from pydantic import Field
-from typing_extensions import TypedDict
 
 from domain.errors import (
     Misconfigured,

@@ -1,7 +1,5 @@
 """Single byte ranges (RFC 9110, 14). A request for several ranges gets the whole content, as the RFC allows."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The request duration histogram for ``/metrics``."""
 
-from __future__ import annotations
-
 import threading
 from bisect import bisect_left
 from collections import defaultdict

@@ -1,11 +1,9 @@
 """The base class of JSON responses, and the types of their fields."""
 
-from __future__ import annotations
-
 import json
 from datetime import datetime
 from decimal import Decimal
-from typing import Annotated, Any, Final, TypeAlias, TypeVar
+from typing import Annotated, Any, Final
 from uuid import UUID
 
 import falcon.media
@@ -15,8 +13,6 @@ from pydantic.json_schema import SkipJsonSchema
 from domain.clock import format_utc
 from domain.ids import MAX_ID_CHARS
 from domain.job.states import Provenance
-
-_T = TypeVar("_T")
 
 
 def json_number(amount: Decimal) -> int | float:
@@ -34,7 +30,7 @@ GivenId = Annotated[
 Time = Annotated[datetime, PlainSerializer(format_utc), WithJsonSchema({"type": "string", "format": "date-time"})]
 Number = Annotated[Decimal, PlainSerializer(json_number), WithJsonSchema({"type": "number"})]
 """An amount in credits or dollars, never in millicredits."""
-Omittable: TypeAlias = _T | SkipJsonSchema[None]
+type Omittable[_T] = _T | SkipJsonSchema[None]
 """A field that is either present or left out, and never null. Its default is None; to leave it out, do not set it."""
 
 # Fields that several responses have.

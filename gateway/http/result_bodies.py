@@ -4,8 +4,6 @@ A large one takes up to 30 times its size in memory, and holds the interpreter f
 it. Every body is complete before its status is sent, so that a failure halfway is never a 200.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Awaitable, Callable, Iterator

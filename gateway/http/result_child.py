@@ -4,8 +4,6 @@ It gets the work as a pickle on standard input, and pickles an expected error to
 Parsegate's own code on a stored result, so unlike the local parser's child, it is trusted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import subprocess

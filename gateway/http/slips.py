@@ -3,8 +3,6 @@
 Some clients send real files without a name too, so only the content tells.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from pathlib import PureWindowsPath

@@ -1,7 +1,5 @@
 """Spools documents to anonymous temporary files while they are inspected."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterable, AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Types that describe the format of a text for OpenAPI. They do not parse it."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from pydantic import Field

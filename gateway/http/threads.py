@@ -1,7 +1,5 @@
 """Runs blocking database and store calls off the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import deque
@@ -11,7 +9,7 @@ from contextlib import contextmanager
 from contextvars import copy_context
 from functools import partial
 from queue import SimpleQueue
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 
 from domain.errors import StoreUnavailable
 from models.db.database import close_connection, database, is_postgres
@@ -22,12 +20,10 @@ MAX_WAITING: Final = 512
 MAX_RETURN_WAIT_S: Final = 5.0
 """After this, a thread continues without a permit: it may hold a lock that the others are waiting for."""
 
-P = ParamSpec("P")
-T = TypeVar("T")
 _Task = tuple[Future[Any], Callable[[], Any]]
 
 
-async def run_in(pool: ThreadPoolExecutor, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+async def run_in[**P, T](pool: ThreadPoolExecutor, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
     """Call `function` in one of the pool's threads, with the caller's context variables, and return its result."""
     call = partial(function, *args, **kwargs)
     return await asyncio.get_running_loop().run_in_executor(pool, copy_context().run, call)
@@ -49,7 +45,7 @@ class ElasticPool(ThreadPoolExecutor):
         self._idle: list[SimpleQueue[_Task | None]] = []
         self._started: set[threading.Thread] = set()
 
-    def submit(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         future = Future[T]()
         with self._lock:
             if self._is_closed:

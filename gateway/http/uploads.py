@@ -3,8 +3,6 @@
 The fields that identify the document may follow the file, so the file is staged until the submission is accepted.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterable, AsyncIterator, Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, asynccontextmanager

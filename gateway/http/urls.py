@@ -3,8 +3,6 @@
 Every link, form action, redirect and cookie path goes through `url`. Scripts read their URLs from the page.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Under the `reject` policy, answer 402 as LlamaCloud does when a submission exceeds the remaining budget."""
 
-from __future__ import annotations
-
 import time
 from functools import partial
 

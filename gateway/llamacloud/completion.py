@@ -1,7 +1,5 @@
 """``GET /api/v2/parse/{job_id}/completion``: the long poll with which the SDK waits for a job."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager

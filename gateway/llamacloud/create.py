@@ -1,18 +1,15 @@
 """Create jobs from LlamaCloud API requests, without creating a second job when a client retries."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from hashlib import sha256
-from typing import Annotated, Any, Final, NotRequired
+from typing import Annotated, Any, Final, NotRequired, TypedDict
 from uuid import UUID, uuid4
 
 import falcon.asgi
 from pydantic import ConfigDict, Field
-from typing_extensions import TypedDict
 
 from domain.errors import RequestRejected
 from domain.job.duplicates import suits_routing

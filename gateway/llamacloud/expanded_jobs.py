@@ -1,7 +1,5 @@
 """Finds a parse job, and sends it with the result parts that a request names in `expand`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The `expand` values of ``GET /api/v2/parse/{job_id}``, served from the stored result."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Annotated, Any, Final, Protocol

@@ -1,7 +1,5 @@
 """``/api/v1/beta/files``: upload, list, query, get, delete, and a link to the content."""
 
-from __future__ import annotations
-
 import json
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable, Mapping
@@ -268,7 +266,7 @@ def _decode_page_token(token: str, order_by: str) -> tuple[Any, UUID]:
             raise ValueError("the token belongs to a different order_by")
         keys: Mapping[str, Callable[[str], Any]] = {"created_at": parse_utc, "name": str, "id": UUID}
         return keys[order_by](key), UUID(file_id)
-    except (ValueError, TypeError, AttributeError, OverflowError):
+    except ValueError, TypeError, AttributeError, OverflowError:
         raise INVALID.problem(
             "Invalid page_token. Pass next_page_token from the previous page, with the same order_by."
         ) from None

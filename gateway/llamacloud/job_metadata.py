@@ -3,8 +3,6 @@
 It contains Parsegate's webhook and ids. After a cache hit, here or at the provider, it describes another caller's job.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

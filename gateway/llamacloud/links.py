@@ -1,7 +1,5 @@
 """Signed, expiring download links that need no API token."""
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import AsyncIterator, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor

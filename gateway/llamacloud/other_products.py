@@ -1,7 +1,5 @@
 """Answers the SDK's calls to the parts of LlamaCloud that Parsegate does not serve, and says what to do instead."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

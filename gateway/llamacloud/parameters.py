@@ -1,7 +1,5 @@
 """The shared query parameters and the create requests of the LlamaCloud-compatible API."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, Final
 from uuid import UUID

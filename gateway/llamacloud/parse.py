@@ -1,7 +1,5 @@
 """``/api/v2/parse``: create, list, get, cancel and delete."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 from uuid import UUID
 

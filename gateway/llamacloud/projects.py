@@ -1,7 +1,5 @@
 """``GET /api/v1/projects``, which clients call to test their credentials."""
 
-from __future__ import annotations
-
 import falcon.asgi
 
 from gateway.http.auth import bearer_of

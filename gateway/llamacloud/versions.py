@@ -1,7 +1,5 @@
 """``GET /api/v2/parse/versions``: the provider's versions, from the copy that the workers keep."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Serialize jobs and files in LlamaCloud's format."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
 from typing import Final, Literal, Self

@@ -1,7 +1,5 @@
 """Validate a create request's webhooks, and encrypt their secrets and headers for storage."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Annotated, Any, Final, Literal

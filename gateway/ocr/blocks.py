@@ -1,7 +1,5 @@
 """A page's blocks: from the parser's items, or else from its Markdown. RAGFlow reads nothing else."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -43,7 +41,7 @@ def enclosing_box(boxes: Iterable[Any]) -> Box | None:
         corners = [(box["x"], box["y"], box["x"] + box["w"], box["y"] + box["h"]) for box in boxes]
         lefts, tops, rights, bottoms = zip(*corners, strict=True)
         return Box(math.floor(min(lefts)), math.floor(min(tops)), math.ceil(max(rights)), math.ceil(max(bottoms)))
-    except (KeyError, TypeError, ValueError, OverflowError):
+    except KeyError, TypeError, ValueError, OverflowError:
         return None
 
 

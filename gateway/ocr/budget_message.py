@@ -1,7 +1,5 @@
 """Tells a person in a chat why there is no budget for their document, and when to come back."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from math import ceil

@@ -1,7 +1,5 @@
 """What ``POST /v1/ocr`` and ``PUT /process`` share: their limits, and the way from a job to the response."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AbstractAsyncContextManager, nullcontext
 from functools import partial

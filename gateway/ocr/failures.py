@@ -1,7 +1,5 @@
 """The error for a job without a result. Clients retry only 429 and 5xx, so only what may pass on its own is 5xx."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Final

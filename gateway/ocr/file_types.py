@@ -1,7 +1,5 @@
 """Gives a file the extension of its type, so that it is the same work whichever client sends it, under any name."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """``/v1/files``: upload a file, look it up, get a link to it, and delete it, in the format of Mistral's API."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from functools import partial
 from typing import Final, Literal, Self

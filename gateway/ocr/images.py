@@ -1,7 +1,5 @@
 """Rewrites the links from a page's Markdown to the images of the result."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

@@ -4,8 +4,6 @@ Streaming JSON libraries return each string whole. This only finds where strings
 parser reads everything but the file.
 """
 
-from __future__ import annotations
-
 import binascii
 import json
 import re

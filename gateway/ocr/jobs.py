@@ -1,7 +1,5 @@
 """Finds the job of an earlier, equal request, or creates one. The clients retry, and send no idempotency key."""
 
-from __future__ import annotations
-
 import json
 from contextlib import nullcontext
 from dataclasses import dataclass

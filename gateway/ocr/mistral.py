@@ -1,7 +1,5 @@
 """``POST /v1/ocr``."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from functools import partial

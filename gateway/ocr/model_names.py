@@ -1,7 +1,5 @@
 """What `model` may name, and ``GET /v1/models``."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final, Literal
 

@@ -1,7 +1,5 @@
 """``PUT /process``: Open WebUI's external document loader."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Writes a result in the format of Mistral's API, one page at a time."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """The body of ``POST /v1/ocr``."""
 
-from __future__ import annotations
-
 import re
 from typing import Annotated, Any, Final, Literal
 

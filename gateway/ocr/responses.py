@@ -1,7 +1,5 @@
 """The response of ``POST /v1/ocr``."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pydantic import Field

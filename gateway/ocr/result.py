@@ -3,8 +3,6 @@
 The clients store whatever text they get and ignore unknown fields, so a notice has to be in the text.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The routes of the OCR API."""
 
-from __future__ import annotations
-
 from gateway.dependencies import Dependencies
 from gateway.job_watcher import JobWatcher
 from gateway.llamacloud.links import LinkSigner

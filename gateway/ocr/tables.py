@@ -1,7 +1,5 @@
 """Finds the tables in a page's Markdown, and converts between pipe tables and HTML. The provider writes both."""
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Callable, Iterator

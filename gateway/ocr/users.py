@@ -1,7 +1,5 @@
 """The Open WebUI user that a request is made for."""
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64decode
 from dataclasses import dataclass
 from typing import Final
@@ -55,7 +53,7 @@ def named_user(req: falcon.asgi.Request) -> AppUser:
     try:
         claims = parse_json(urlsafe_b64decode(token.split(".")[1] + "=="))
         subject = claims["sub"]
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         raise Problem(422, "order_refused", f"{USER_JWT.name} must be a JSON Web Token with a subject.") from None
     return AppUser(subject, _user_name(claims.get("name"), claims.get("email")))
 

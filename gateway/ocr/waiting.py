@@ -1,7 +1,5 @@
 """Waits for an OCR call's job, and ends a job that would wait for budget."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 from uuid import UUID

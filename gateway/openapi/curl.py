@@ -1,7 +1,5 @@
 """Writes the curl command that the API reference shows for an operation."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

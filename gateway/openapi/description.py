@@ -4,8 +4,6 @@ Each responder is decorated with `gateway.resource.operation`, and its docstring
 the common errors are added by `gateway.openapi.document`.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Mapping, Sequence

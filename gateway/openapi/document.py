@@ -1,7 +1,5 @@
 """Build the OpenAPI document from the route table."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterator, Mapping

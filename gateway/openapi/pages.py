@@ -1,7 +1,5 @@
 """The public pages for people: ``GET /`` and ``GET /docs``."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

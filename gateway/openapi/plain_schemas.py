@@ -4,8 +4,6 @@ A request's schema may then describe less than the server accepts. A response mu
 be declared as a union with an array or an object.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

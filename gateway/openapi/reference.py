@@ -1,7 +1,5 @@
 """Turns the OpenAPI document into the content of the API reference page."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """``GET /openapi.json``."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Mapping

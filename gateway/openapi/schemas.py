@@ -1,7 +1,5 @@
 """Generate JSON Schemas from types. Named schemas appear once, under `components`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal

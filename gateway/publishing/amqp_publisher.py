@@ -1,7 +1,5 @@
 """Publishes to RabbitMQ, with confirms."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from random import Random

@@ -1,7 +1,5 @@
 """One RabbitMQ connection with one confirming channel, with pika's callbacks wrapped as futures."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from copy import copy

@@ -1,29 +1,24 @@
 """Timeouts for many futures with one timer. A timer for each would be a large part of what a webhook costs."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import Generic, TypeVar
-
-_Result = TypeVar("_Result")
 
 
-class Deadlines(Generic[_Result]):
+class Deadlines[Result]:
     """Gives each future that is still pending at its deadline the result `timed_out`."""
 
-    def __init__(self, timed_out: _Result) -> None:
+    def __init__(self, timed_out: Result) -> None:
         self._timed_out = timed_out
-        self._ends_at: dict[asyncio.Future[_Result], float] = {}
+        self._ends_at: dict[asyncio.Future[Result], float] = {}
         self._timer: asyncio.TimerHandle | None = None
         self._next_at = float("inf")
 
-    def add(self, future: asyncio.Future[_Result], ends_at: float) -> None:
+    def add(self, future: asyncio.Future[Result], ends_at: float) -> None:
         """Watch a future until `remove`. `ends_at` is a time of its loop."""
         self._ends_at[future] = ends_at
         if ends_at < self._next_at:
             self._wake_at(ends_at)
 
-    def remove(self, future: asyncio.Future[_Result]) -> None:
+    def remove(self, future: asyncio.Future[Result]) -> None:
         del self._ends_at[future]
 
     def _wake_at(self, at: float) -> None:

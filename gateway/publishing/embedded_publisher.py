@@ -1,7 +1,5 @@
 """Publishes to the database and the in-process broker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """What the gateway needs from a publisher, and how long it waits for one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

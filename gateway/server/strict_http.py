@@ -10,8 +10,6 @@
 - A connection that ends with a response stays open for the rest of an authenticated body.
 """
 
-from __future__ import annotations
-
 import re
 from types import SimpleNamespace
 from typing import Any, Final, NoReturn

@@ -1,7 +1,5 @@
 """Runs an ASGI app on uvicorn in its own thread, on a socket that is already bound."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

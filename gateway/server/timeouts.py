@@ -8,8 +8,6 @@ Many clients read a response only after sending the whole body. So after an earl
 authenticated body is discarded under the same timeouts as an upload. Other bodies get only a few seconds.
 """
 
-from __future__ import annotations
-
 import asyncio
 import resource
 from collections import Counter

@@ -1,7 +1,5 @@
 """The routes that the commands call most. A command's own server loads the others only when one is requested."""
 
-from __future__ import annotations
-
 from gateway.dependencies import Dependencies
 from gateway.resource import Resource
 from gateway.v1.admin.operations import Healthz, ModeResource, Readyz

@@ -1,7 +1,5 @@
 """The note with which an empty list or report says that its `tenant` matches nothing."""
 
-from __future__ import annotations
-
 from typing import Annotated, Protocol
 
 from pydantic import Field

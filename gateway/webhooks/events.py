@@ -1,7 +1,5 @@
 """Parses the provider's webhook events and turns them into messages."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from hashlib import sha256

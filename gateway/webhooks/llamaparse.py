@@ -4,8 +4,6 @@ The signing key is derived from the job id, so verifying needs no database. An e
 it (embedded: once it is committed). A worker then fetches the job's actual state from the provider.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Final
 
 import falcon.asgi

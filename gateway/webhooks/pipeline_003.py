@@ -4,16 +4,13 @@ One secret signs them all, so a body without a job id could be replayed for any 
 to the provider. The content of a body that names its job goes to the `ingest_003` actor.
 """
 
-from __future__ import annotations
-
 import asyncio
 from hashlib import sha256
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final, Literal, TypedDict
 from uuid import UUID, uuid4, uuid5
 
 import falcon.asgi
 from pydantic import Field
-from typing_extensions import TypedDict
 
 from domain.clock import format_utc
 from domain.errors import NotFound

@@ -3,8 +3,6 @@
 A flood of forged events costs one transaction a second, and the memory of at most a thousand records.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, deque
 from collections.abc import Mapping

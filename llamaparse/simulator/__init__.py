@@ -10,8 +10,6 @@ Each ``llx-...`` key is a separate project. ``llx-wrong`` gets 401, and ``llx-br
 `FAULTS` lists the injectable faults. ``GET /_sim/stats`` reports what was actually created and billed.
 """
 
-from __future__ import annotations
-
 from llamaparse.simulator.api.app import create_simulator
 from llamaparse.simulator.faults import FAULTS
 from llamaparse.simulator.server import RunningSimulator, run, serve

@@ -1,7 +1,5 @@
 """Error responses in the provider's format: ``{"detail": ...}``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 

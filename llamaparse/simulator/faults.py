@@ -1,7 +1,5 @@
 """Fault injection: the available faults, their rates and a seeded random generator for each."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Mapping

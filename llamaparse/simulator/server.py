@@ -1,7 +1,5 @@
 """Run a simulator on uvicorn, in a background thread or in the foreground."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import signal

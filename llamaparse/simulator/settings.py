@@ -1,7 +1,5 @@
 """The simulator's settings. Times are in seconds unless the name says otherwise."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

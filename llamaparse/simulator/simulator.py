@@ -1,7 +1,5 @@
 """The simulated provider's state and statistics."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Turns `PARSEGATE_AMQP_URL` into pika's connection parameters."""
 
-from __future__ import annotations
-
 import pika
 
 from domain.config.servers import build_amqp_url, malformed_amqp_url
@@ -19,7 +17,7 @@ def read_amqp_url(url: str, *, name: str, blocked_timeout_s: int | None = None) 
         return pika.URLParameters(address)
     except OSError as error:
         raise BadSetting(f"Cannot load a file that ssl_options in PARSEGATE_AMQP_URL names: {error.strerror}") from None
-    except (ValueError, TypeError, SyntaxError, AttributeError):  # pika evaluates options as Python literals.
+    except ValueError, TypeError, SyntaxError, AttributeError:  # pika evaluates options as Python literals.
         message = str(malformed_amqp_url())
         if "ssl_options" in url:
             message += ", and its options the form ?ssl_options={'cafile':'/path/ca.pem'}"

@@ -1,7 +1,5 @@
 """The audit log of administrative changes. Entries are never removed, but a tenant's deletion blanks its ids."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from enum import StrEnum

@@ -4,8 +4,6 @@ Each refusal pauses sending. Only a create call shows whether credits were bough
 is sent as a probe.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Final
 

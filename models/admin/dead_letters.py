@@ -4,8 +4,6 @@ A queue can only be read by taking its messages unacknowledged and requeueing th
 see a part, so readers take a lock.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Iterator, Mapping

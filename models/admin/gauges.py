@@ -1,7 +1,5 @@
 """Installation-wide figures from the database, for `/metrics`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """The provider's parser versions: a worker fetches them, and the gateway serves this copy."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime

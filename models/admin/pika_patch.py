@@ -4,8 +4,6 @@ Any publisher can write such headers. pika would raise inside its I/O loop and d
 which counts as a redelivery of every other message that the process holds.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Any
 
@@ -19,7 +17,7 @@ def _decode_table_or_skip(encoded: bytes, offset: int) -> tuple[dict[Any, Any], 
     """Like `pika.data.decode_table`, but a table with an invalid value (a time in the year 10000) decodes as empty."""
     try:
         table, end = _decode_table(encoded, offset)
-    except (AMQPError, ValueError, OverflowError, OSError, LookupError, RecursionError, struct.error):
+    except AMQPError, ValueError, OverflowError, OSError, LookupError, RecursionError, struct.error:
         (length,) = struct.unpack_from(">I", encoded, offset)
         return {}, offset + 4 + length
     return table, end

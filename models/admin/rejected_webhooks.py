@@ -1,7 +1,5 @@
 """Rejected and ignored webhooks: counts by reason, and the most recent ones as evidence."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

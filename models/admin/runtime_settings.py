@@ -1,12 +1,10 @@
 """Settings that change at run time and reach every process within a second: mode, account status, restore freeze."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 from uuid import uuid4
 
 from peewee import fn
@@ -19,8 +17,6 @@ from models.admin.audit_log import ChangeKind, find_last_change, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import advisory_lock, reading, transaction
 from models.service_tables import Change, Setting
-
-_T = TypeVar("_T")
 
 CACHE_S: Final = 0.5
 RESTORED: Final = "restored"
@@ -244,14 +240,14 @@ def workers_mode() -> Mode | None:
     return None if row is None else Mode(row.value)
 
 
-class Cached(Generic[_T]):
+class Cached[T]:
     """A database value that is cached for `CACHE_S` seconds. No lock is held while it is read."""
 
-    def __init__(self, read: Callable[[], _T], monotonic: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, read: Callable[[], T], monotonic: Callable[[], float] = time.monotonic) -> None:
         self._read, self._monotonic = read, monotonic
-        self._entry: tuple[float, _T] | None = None
+        self._entry: tuple[float, T] | None = None
 
-    def __call__(self) -> _T:
+    def __call__(self) -> T:
         entry, now = self._entry, self._monotonic()
         if entry is not None and now - entry[0] < CACHE_S:
             return entry[1]

@@ -3,8 +3,6 @@
 Only Log out writes, so that the dashboard still opens while the database takes no writes.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from models.db.database import reading, transaction

@@ -3,8 +3,6 @@
 Only fingerprints are stored. A difference is never refused, because people change these settings on purpose.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from hashlib import sha256
 from typing import Final

@@ -1,7 +1,5 @@
 """API tokens. Only their SHA-256 is stored, so a copy of the database grants no access."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Sequence
 from contextlib import suppress

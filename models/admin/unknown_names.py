@@ -3,8 +3,6 @@
 The notes name other tenants and users, so only an admin may see them.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from domain.ids import DEFAULT_TENANT, CallerId, parse_caller_id

@@ -1,22 +1,17 @@
 """Queries that are compiled to SQL once. Peewee takes longer to build a wide query than PostgreSQL takes to run it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import cache
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from peewee import Field, FieldAlias, Function, JSONField, ModelCursorWrapper, ModelObjectCursorWrapper, Node, Value, fn
 
 from models.db.database import Base, database, is_postgres
 
-_Row = TypeVar("_Row")
-_Model = TypeVar("_Model", bound=Base)
 
-
-class Prepared(Generic[_Row]):
+class Prepared[Row]:
     """A query with placeholders. Run it inside `reading` or a transaction.
 
     Args:
@@ -28,7 +23,7 @@ class Prepared(Generic[_Row]):
         self._build, self._fields = build, tuple[Any, ...](fields)
         self._statements: dict[bool, _Statement] = {}
 
-    def rows(self, *values: object) -> list[_Row]:
+    def rows(self, *values: object) -> list[Row]:
         """Return the matching rows."""
         statement, cursor = self._execute(values)
         if statement.read is None:
@@ -46,7 +41,7 @@ class Prepared(Generic[_Row]):
         """
         return int(self._execute(values)[1].rowcount)
 
-    def first(self, *values: object) -> _Row | None:
+    def first(self, *values: object) -> Row | None:
         """Return the first matching row, or None."""
         found = self.rows(*values)
         return found[0] if found else None
@@ -184,14 +179,14 @@ class PreparedUpdate:
         return Prepared(build, *(self._model._meta.fields[name] for name in names), *self._fields)
 
 
-def create(model: type[_Model], **values: Any) -> _Model:
+def create[Model: Base](model: type[Model], **values: Any) -> Model:
     """Insert a row like `Model.create`, in a transaction. After an `IntegrityError`, the transaction must roll back."""
     row, is_added = _insert(model, values, or_ignore=False)
     assert is_added
     return row
 
 
-def create_once(model: type[_Model], **values: Any) -> _Model | None:
+def create_once[Model: Base](model: type[Model], **values: Any) -> Model | None:
     """Insert a row in a transaction. Return None if it conflicts with an existing one."""
     row, is_added = _insert(model, values, or_ignore=True)
     return row if is_added else None
@@ -202,7 +197,7 @@ def padded(ids: Sequence[Any]) -> list[Any]:
     return [*ids, *[ids[-1]] * ((1 << (len(ids) - 1).bit_length()) - len(ids))]
 
 
-def _insert(model: type[_Model], values: Mapping[str, Any], *, or_ignore: bool) -> tuple[_Model, bool]:
+def _insert[Model: Base](model: type[Model], values: Mapping[str, Any], *, or_ignore: bool) -> tuple[Model, bool]:
     row: Any = model(**values)
     added = _insert_query(model, tuple(row.__data__), or_ignore=or_ignore).rows(*row.__data__.values())
     if added and row._meta.auto_increment:

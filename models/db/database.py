@@ -1,14 +1,12 @@
 """Connections, transactions and time for SQLite (embedded) and PostgreSQL (distributed)."""
 
-from __future__ import annotations
-
 import contextlib
 import sqlite3
 import threading
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import unquote, urlsplit
 
 from peewee import (
@@ -31,7 +29,6 @@ from models.db.engines import EmbeddedDatabase, ServerDatabase
 database: Final = DatabaseProxy()
 """The database that all models use; set by `open_database`."""
 
-_T = TypeVar("_T")
 
 CLOCK_REFRESH_S: Final = 30.0
 _UNAVAILABLE_CODES: Final = ("08", "25006", "25P03", "25P04", "53", "57P")
@@ -250,7 +247,7 @@ def writing() -> Iterator[None]:
         yield
 
 
-def retry_on_reconnect(write: Callable[[], _T]) -> _T:
+def retry_on_reconnect[T](write: Callable[[], T]) -> T:
     """Run one idempotent statement as in `writing`, and once more if PostgreSQL has dropped the open connection.
 
     Use it to record the result of a network call, which may have outlasted a restart of the database.

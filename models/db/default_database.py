@@ -4,8 +4,6 @@ Releases up to 0.13.2 read the directory's path as part of a URL. With ``#``, ``
 database elsewhere. Such a database stays in use, or its pages would be paid for again.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
@@ -95,7 +93,7 @@ def _is_superseded(own: Path, earlier: Path) -> bool:
     try:
         token = (own.parent / TOKEN_FILE).read_text().strip()
         return not _knows_token(own, token) and _knows_token(earlier, token)
-    except (OSError, UnicodeDecodeError, sqlite3.Error):
+    except OSError, UnicodeDecodeError, sqlite3.Error:
         return False
 
 

@@ -1,7 +1,5 @@
 """Recognizes a PostgreSQL database whose encoding is not UTF8, and says how to replace it."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Peewee's SQLite and PostgreSQL databases, tuned for Parsegate."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

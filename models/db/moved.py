@@ -3,8 +3,6 @@
 It is a row of `schema_migration` with a number that no release will reach, so earlier releases refuse the database too.
 """
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from dataclasses import asdict, dataclass
@@ -45,7 +43,7 @@ def read_moved_mark() -> MovedMark | None:
         return None
     try:
         return MovedMark(**json.loads(row[0]))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return None  # No import wrote this row. The database is still refused, for its schema version.
 
 

@@ -1,7 +1,5 @@
 """The advice for a folder whose data has moved. Client commands import it, so it loads no database library."""
 
-from __future__ import annotations
-
 from typing import Final
 
 MOVED_ADVICE: Final = (

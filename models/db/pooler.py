@@ -4,8 +4,6 @@ The next transaction may run on another server connection, and another applicati
 prepared, and every transaction carries its own settings, in the same message as its first statement.
 """
 
-from __future__ import annotations
-
 import select
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,16 +1,12 @@
 """Reads and builds model instances through Peewee's private API, which only this package may use."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from models.db.database import Base
 
-_Model = TypeVar("_Model", bound=Base)
 
-
-def build_row(model: type[_Model], columns: Mapping[str, Any], **related: Base) -> _Model:
+def build_row[Model: Base](model: type[Model], columns: Mapping[str, Any], **related: Base) -> Model:
     """A model instance with these columns and related rows. Peewee's constructor takes as long as the query."""
     row: Any = model(__no_default__=True)
     row.__data__ = dict(columns)

@@ -1,7 +1,5 @@
 """Checks that the PostgreSQL schema in use is the intended one."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

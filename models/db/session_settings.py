@@ -1,7 +1,5 @@
 """The PostgreSQL settings that Parsegate's statements run with: its own, and the `options` of the database URL."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple

@@ -1,13 +1,11 @@
 """Start-up checks: validates the settings and opens the database."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable
 from datetime import datetime
 from random import Random
-from typing import Final, TypeVar
+from typing import Final
 
 from domain.backoff import backoff_s
 from domain.config.servers import display_address
@@ -24,8 +22,6 @@ from models.money.budgets import configure_daily_budget
 from models.money.dollar_limits import apply_current_rate
 from models.money.price_history import record_plan
 from models.trial.open_data import is_aside
-
-_T = TypeVar("_T")
 
 
 def store_url(settings: Settings) -> str:
@@ -77,7 +73,7 @@ def check_startup_settings(settings: Settings) -> None:
         raise BadSetting("PARSEGATE_SECRET_KEY is not set. PARSEGATE_PUBLIC_URL requires it to sign webhooks.")
 
 
-def wait_for(description: str, attempt: Callable[[], _T], seconds: float) -> _T:
+def wait_for[T](description: str, attempt: Callable[[], T], seconds: float) -> T:
     """Retry `attempt` with backoff for up to `seconds`, printing each failure to standard error.
 
     Raises:

@@ -3,8 +3,6 @@
 Supabase and Neon grant every new table in ``public`` to those roles, and so to an application's visitors.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import defaultdict
 from collections.abc import Sequence

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 - only names from the table models are written into SQL
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """Reads the tables and their rules from the databases' catalogues, so that a new migration needs no change here."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Describes what a source holds, for the preview of an import."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -69,6 +67,6 @@ def _find_unread_sources(settings: Settings, store: Store) -> dict[Path, bool]:
         try:
             allowed_paths(settings, store.folder, document.raw_path).check(path, given_path)
             found[path] = os.access(path, os.R_OK)
-        except (RequestRejected, OSError):
+        except RequestRejected, OSError:
             found[path] = False
     return found

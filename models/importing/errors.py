@@ -1,7 +1,5 @@
 """The error of an import."""
 
-from __future__ import annotations
-
 from domain.errors import Misconfigured
 
 

@@ -1,7 +1,5 @@
 """Finds out which files the target's store lacks, and copies them from the source's folder."""
 
-from __future__ import annotations
-
 import os
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -146,7 +144,7 @@ def _has_equal_copy(target: Store, path: str, original: Path) -> bool:
         with target.open(path) as copy, original.open("rb") as file:
             copied: bytes = file_digest(copy, "sha256").digest()  # type: ignore[call-overload]
             return copied == file_digest(file, "sha256").digest()
-    except (NotFound, StoreUnavailable):
+    except NotFound, StoreUnavailable:
         return False
 
 

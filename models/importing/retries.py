@@ -1,12 +1,10 @@
 """Repeats a request to an object store, so that a brief failure does not end a long import."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from random import Random
 from threading import Event
-from typing import Final, TypeVar
+from typing import Final
 
 from domain.backoff import backoff_s
 from domain.errors import StoreUnavailable
@@ -17,10 +15,8 @@ FIRST_PAUSE_S: Final = 1.0
 MAX_PAUSE_S: Final = 15.0
 """The pauses add up to about half a minute. An operator is waiting, and can repeat the import after a longer outage."""
 
-_T = TypeVar("_T")
 
-
-def with_retries(store: Store, request: Callable[[], _T], cancelled: Event | None = None) -> _T:
+def with_retries[T](store: Store, request: Callable[[], T], cancelled: Event | None = None) -> T:
     """Return the result of a repeatable request to the store. Each retry is announced on standard error.
 
     Raises:

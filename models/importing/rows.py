@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 - the names in the statements come from the catalogue, and are quoted
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from collections import Counter

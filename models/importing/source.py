@@ -1,7 +1,5 @@
 """The SQLite database of a data folder that is being imported."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress

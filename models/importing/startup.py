@@ -1,7 +1,5 @@
 """What a process on PostgreSQL must know about its database and about imports before it starts."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """The PostgreSQL database that receives an import. The models must be bound to it."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Queries about attempts, and updates of their bookkeeping columns. `models.lifecycle` changes their state."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final, TypedDict, Unpack

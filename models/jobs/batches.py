@@ -1,7 +1,5 @@
 """Batches: documents submitted atomically, with combined progress and cost and one completion event."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass

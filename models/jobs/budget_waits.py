@@ -1,7 +1,5 @@
 """The jobs that wait for a budget. A job that lacks several counts for the one that holds it up longest."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Cancelling a job on a user's request."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from uuid import UUID
 

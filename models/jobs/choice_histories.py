@@ -7,8 +7,6 @@ correction replaced the file. It also has those of a trial, with `source_key` fo
 A purchase ends the earlier choices, and so does a `LocalChoiceEnd`.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence

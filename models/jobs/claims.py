@@ -1,7 +1,5 @@
 """Records which output folders wait for a job, so that each can withdraw without cancelling it for the others."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from domain.errors import RequestConflict

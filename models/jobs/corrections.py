@@ -8,8 +8,6 @@ The corrected file is never written over the old one before the correction is co
 `pending_path`, and the new job's first step moves it into place, as it would fetch a source.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from typing import Any

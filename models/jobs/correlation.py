@@ -1,7 +1,5 @@
 """Looks up the correlation id and tenant of a message's job."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Final

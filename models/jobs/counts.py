@@ -1,7 +1,5 @@
 """Counts the jobs of a period by state."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from datetime import datetime

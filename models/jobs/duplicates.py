@@ -1,7 +1,5 @@
 """Finds what the other jobs with a job's work key have stored, are paying for, or have abandoned."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """The recent fallback results that were not parsed again. They are polled, so they have an index."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Stores follow-ups (`domain.job.follow_ups`). A job has at most one of each kind, and a finished one is deleted."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from uuid import UUID
 

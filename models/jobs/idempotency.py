@@ -3,8 +3,6 @@
 The LlamaCloud SDK retries automatically and sends no key, so its calls are identified by their hash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final

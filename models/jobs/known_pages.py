@@ -1,7 +1,5 @@
 """Plans a submission that has no job yet, as its job would be planned. For quotes and advisory checks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Lists jobs, newest first, with filters and keyset pagination."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Applies the tags and the choices of local mode to retries. `models.jobs.choice_histories` finds the choices."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

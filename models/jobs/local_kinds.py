@@ -1,7 +1,5 @@
 """The jobs that are exempt from the rules in `domain.job.local_kinds`."""
 
-from __future__ import annotations
-
 from domain.job.coverage import inherited_pages
 from domain.job.documents import PageCount
 from domain.job.encoded_text import as_ordinary_text

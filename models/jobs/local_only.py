@@ -1,7 +1,5 @@
 """Protects a document with the tag `local-only`, and finds the jobs that leaving local mode sends to the provider."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """What a switch to local mode does to the jobs that wait. `domain.job.local_switch` has the rule."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 

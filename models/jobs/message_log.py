@@ -4,8 +4,6 @@ For display only: an entry can be lost, or counted twice. Messages with the same
 that a repeated webhook cannot fill the timeline.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Sequence

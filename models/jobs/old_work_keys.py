@@ -4,8 +4,6 @@ A migration cannot do that, because a work key is a hash that depends on the set
 that an upgrade does not delay the start. Such a key still matches if it has no page selection or routing in it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace

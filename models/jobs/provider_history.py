@@ -1,7 +1,5 @@
 """Looks up what this installation has sent to the provider."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Tells which retries and redos buy the same pages, so that a price for many jobs counts those pages once."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 
 from domain.job.duplicates import work_key_for

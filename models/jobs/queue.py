@@ -4,8 +4,6 @@ A waiting job has a position, `queue_rank`. A tenant's jobs get increasing posit
 last admitted (start-time fair queueing), so one tenant's backlog does not delay another tenant's first job.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace

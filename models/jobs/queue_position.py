@@ -1,7 +1,5 @@
 """Estimates a waiting job's queue position and start time."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 

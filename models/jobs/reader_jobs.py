@@ -1,7 +1,5 @@
 """What is recorded about a job that LlamaIndex's reader submitted."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 from domain.result.reader_format import ReaderFormat

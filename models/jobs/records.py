@@ -1,7 +1,5 @@
 """Job records: submission, lookups and postponement. `models.lifecycle` changes their state."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Creates a new job for a document: a re-parse of a fallback result, or a retry of the pages that a job lacks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Records the callers that wait for a job which an earlier request created."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from uuid import UUID
 

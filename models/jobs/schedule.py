@@ -1,7 +1,5 @@
 """Finds and claims due work. Every unfinished row has a `due_at`: when it must be looked at again."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

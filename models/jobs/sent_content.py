@@ -3,8 +3,6 @@
 The queries here are subqueries of one that selects from `Job` joined with `Document`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from peewee import Case, fn

@@ -4,8 +4,6 @@
 document, so whatever blanks them there blanks them here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """A job with its document and attempts, read in one statement and passed from step to step."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Such a document was parsed locally, failed there or was cancelled, and may have some paid pages.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 These are polled. They read only the jobs in those states, and stop at a limit.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 A name is untrusted text that is only displayed. It is stored on each document, so deleting the documents removes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Applies a caller's `Reach` to queries of jobs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Jobs whose caller waits for the result on an open connection."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import datetime
 from typing import Any, Final, NamedTuple

@@ -7,8 +7,6 @@ for what differs. A statement ends with a semicolon at the end of a line; one af
 not know (`check_schema`).
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The part of the migration `alert_urls` that needs Python: it hides the alert URL's path where that was copied."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -4,8 +4,6 @@ This is a frozen copy of the little that it needs from `domain.job`. Do not upda
 migrations expect exactly this outcome.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -7,8 +7,6 @@ it was parsed. The models here have the columns as they are at that migration.
 It imports none of today's rules, because a change to them must not change what a released migration does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import Any, Final

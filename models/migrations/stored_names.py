@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 - the statements are made of constants and placeholders
 
-from __future__ import annotations
-
 from typing import Final
 from uuid import UUID
 

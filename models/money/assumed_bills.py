@@ -1,7 +1,5 @@
 """The bills that Parsegate assumes for attempts that have been in doubt for too long."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Any, Final
 

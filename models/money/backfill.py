@@ -1,7 +1,5 @@
 """Starts new budgets with what their jobs have already reserved and spent. The ledger must be locked exclusively."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Any

@@ -4,8 +4,6 @@ Nothing is posted to such a default itself. A user or tenant gets a budget with 
 which the ledger treats like any other. The row is stored with the first reservation, and is only made up until then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Set, change, remove and read budgets. A change takes effect in every process as soon as it commits."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime

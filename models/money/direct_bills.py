@@ -8,8 +8,6 @@ Parsegate may pay more for the requests than the whole direct bill. That excess 
 it, and usage reports deduct it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Budgets in dollars. Past spending and limits set in dollars keep their dollars when the price of a credit changes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal

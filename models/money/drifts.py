@@ -1,7 +1,5 @@
 """Billing discrepancies (drifts). Each stays open until an operator or a later provider response explains it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final

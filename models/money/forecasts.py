@@ -1,7 +1,5 @@
 """Spending forecasts for budgets, and the number of jobs waiting for admission."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """How much a budget would have left if running jobs had reserved no headroom."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from zoneinfo import ZoneInfo
 

@@ -4,8 +4,6 @@ While such a default has a limit, every user or tenant that has reserved or spen
 budget. So a first reservation can start from zero, and needs no exclusive lock.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """What single jobs saved, by the rules of the usage report."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 from uuid import UUID

@@ -8,8 +8,6 @@ Creating a budget takes it exclusively, before any other lock, because it counts
 a concurrent one. So does a change of any but the global daily budget, since it may change what is inherited.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The ledger consistency check that `parsegate doctor` runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

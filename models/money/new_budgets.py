@@ -1,7 +1,5 @@
 """Creates a budget without replacing a limit that someone has set before."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from domain.errors import RequestRejected

@@ -4,8 +4,6 @@ A new price list starts in an installation with the migration that records it, a
 that has it. Both happen before a process serves anything, so each process reads them once.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Works out how many waiting jobs can start once a budget is removed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from functools import cache

@@ -1,7 +1,5 @@
 """Spending by hour and by day, read from totals that the database updates on each settlement (decision 0066)."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence

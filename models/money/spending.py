@@ -1,7 +1,5 @@
 """Spending totals computed from attempts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

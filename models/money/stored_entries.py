@@ -4,8 +4,6 @@ Triggers add a row to `usage_change` whenever a document's entries may have chan
 of those documents and compute them from the jobs, so they are exact however far the copy lags behind.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Tracks which budget alerts were sent, so that each is sent once per window."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -4,15 +4,13 @@ The database computes the sums. Settlements are bucketed by the budget's own day
 the budget's day even when the clocks change.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
-from typing import Final, TypeVar
+from typing import Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -33,8 +31,6 @@ MAX_ROWS: Final = 10_000
 NO_TAG: Final = "(no tag)"
 NO_TOKEN: Final = usage_entries.NO_TOKEN
 TOTAL: Final = "total"
-
-_Amount = TypeVar("_Amount", int, Decimal)
 
 
 class GroupBy(StrEnum):
@@ -120,9 +116,9 @@ class UsageRow:
         )
 
 
-def _not_negative(
-    saved: _Amount, routing: _Amount, privacy_cost: _Amount, *, zero: _Amount
-) -> tuple[_Amount, _Amount, _Amount]:
+def _not_negative[Amount: (int, Decimal)](
+    saved: Amount, routing: Amount, privacy_cost: Amount, *, zero: Amount
+) -> tuple[Amount, Amount, Amount]:
     before_privacy = max(zero, saved + privacy_cost)
     deducted = min(max(zero, privacy_cost), before_privacy)
     return before_privacy - deducted, max(zero, routing), deducted

@@ -10,8 +10,6 @@ failed or needed no provider.
 these rules change, and add each column that they start to read to the triggers that fill it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime

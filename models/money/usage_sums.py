@@ -5,8 +5,6 @@ Each report is one statement, so it sees a document either as stored or as chang
 
 # ruff: noqa: S608 - the statements are made of constants and formatted times; filters are parameters
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass

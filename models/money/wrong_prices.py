@@ -1,7 +1,5 @@
 """Finds configured prices that explain several open billing discrepancies."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from datetime import datetime

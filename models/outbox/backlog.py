@@ -1,7 +1,5 @@
 """The backlog: callback deliveries that failed and wait for their next try. It can be sent ahead of the backoff."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The event outbox: one row per event and target, due until it is delivered."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

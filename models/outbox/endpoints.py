@@ -1,7 +1,5 @@
 """Failing callback endpoints. One that fails for days is disabled until it is enabled or a retry succeeds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final

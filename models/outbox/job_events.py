@@ -1,7 +1,5 @@
 """Outbox events about a job, written in the transaction that changes the job."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """LlamaCloud-style webhooks requested with a submission, and their outbox events."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

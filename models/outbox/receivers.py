@@ -1,7 +1,5 @@
 """How a receiver's URL is shown in responses, pages, events, logs and the audit log."""
 
-from __future__ import annotations
-
 from typing import Final
 from urllib.parse import urlsplit
 

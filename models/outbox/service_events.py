@@ -1,7 +1,5 @@
 """Events about the service rather than a document, such as billing discrepancies and provider outages."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime

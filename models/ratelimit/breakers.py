@@ -1,7 +1,5 @@
 """Circuit breaker state, shared by all processes. Every change is made under the limiter's lock."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime, timedelta

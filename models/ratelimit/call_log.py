@@ -1,7 +1,5 @@
 """The log of a job's provider calls, which outlives the limiter's own records."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any, Final
 from uuid import UUID

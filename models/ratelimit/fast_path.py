@@ -12,8 +12,6 @@ the counter's value n requests from now, and until then no statement of that pro
 of a permit depends on how full the windows are, and not on their size.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Loads what is known about the account's limits, and reads the calls from which more is learned."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Any, Final

@@ -5,8 +5,6 @@ in `domain.ratelimit.policy`. A call that may not start yet gets a waiting permi
 time. The time is an estimate: the rules are applied again when the job returns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, replace

@@ -1,7 +1,5 @@
 """The overrides with which operators change the configured rate limits at run time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import fields, replace
 from datetime import datetime

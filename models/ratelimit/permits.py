@@ -3,8 +3,6 @@
 A permit in use is a lease. Its process renews `at`, and the permits of a process that died expire by themselves.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import datetime, timedelta
 from functools import cached_property

@@ -1,7 +1,5 @@
 """The state of the rate limits and the waiting jobs, for the API and the dashboard."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

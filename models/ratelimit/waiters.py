@@ -1,7 +1,5 @@
 """Permits that wait for their time, and the jobs that are due when it comes. Call these in a transaction."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Any, Final
 from uuid import UUID

@@ -1,7 +1,5 @@
 """The reconciliation checkpoint, and the freeze on payments after a database restore."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final

@@ -1,7 +1,5 @@
 """Provider jobs that no job could adopt when they were found. They are kept in the audit log."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple

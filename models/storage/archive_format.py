@@ -15,8 +15,6 @@ The manifest has:
   ``version``.
 """
 
-from __future__ import annotations
-
 import json
 import zipfile
 import zlib

@@ -3,8 +3,6 @@
 Files are copied in chunks. The parts of the provider's response are decoded one at a time.
 """
 
-from __future__ import annotations
-
 import heapq
 import json
 import posixpath

@@ -1,7 +1,5 @@
 """Replaces the archive and warnings of a stored result, complete or partial, while its pages stay as they are."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime

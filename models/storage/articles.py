@@ -1,7 +1,5 @@
 """Tells an article about signing in, on a site with a login box, from a sign-in page that comes with long terms."""
 
-from __future__ import annotations
-
 import re
 from html import unescape
 from typing import Final

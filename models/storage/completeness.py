@@ -1,7 +1,5 @@
 """Reading what the results of jobs lack: truncation, failed pages and parts that could not be fetched."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from uuid import UUID
 

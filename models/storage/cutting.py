@@ -1,7 +1,5 @@
 """Takes some pages out of a job's stored result, with all that belongs to them and nothing of the other pages."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress

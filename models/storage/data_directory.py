@@ -1,7 +1,5 @@
 """Creates the data directory, and keeps it out of Git."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Opens the file that a job is to count, parse or upload."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from hashlib import file_digest

@@ -4,8 +4,6 @@ Attempts keep their reservations until they are settled. The document's row stay
 cannot submit it again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

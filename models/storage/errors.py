@@ -1,7 +1,5 @@
 """Translates the errors of disks and object stores."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

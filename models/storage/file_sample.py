@@ -1,7 +1,5 @@
 """Judges from a sample whether a store holds the files that the database records."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Files uploaded through the LlamaCloud-compatible API, which a later parse request names by id."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime

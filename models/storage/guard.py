@@ -1,7 +1,5 @@
 """Keeps a process from using a store that lacks its database's mark."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

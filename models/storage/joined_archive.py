@@ -1,7 +1,5 @@
 """Reads the archives of a result's parts as the one archive that they will be merged into. Nothing is written."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from hashlib import sha256

@@ -4,8 +4,6 @@ The database says which pages are paid for, and the store holds them. A process 
 file for the truth: it would pay again, and finish deletions that removed nothing.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 from contextlib import suppress

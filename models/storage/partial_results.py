@@ -1,7 +1,5 @@
 """Deletes partial results: the pages of a job that has not completed, in a folder of their own for each document."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from uuid import UUID

@@ -10,8 +10,6 @@ transaction then deletes the claim.
   deleted unless a row refers to them.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -7,8 +7,6 @@ file, so in a large database several deletions share one rewrite.
 Rewrites are numbered in the database, so that a restart neither loses a deletion's rewrite nor causes another.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final

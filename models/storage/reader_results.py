@@ -1,11 +1,10 @@
 """A completed job's pages and images as the provider's v1 interface presents them, for the reader and its webhook."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Any, Final, Literal, Self
 
 from domain.job.page_sets import PageSet
@@ -67,21 +66,14 @@ class ReaderResult:
         failed = [page.page_number for page in self.parsed_pages if not page.success]
         self.completeness: Completeness = {**source.completeness, "failed_pages": failed}
         self._format = source.format
-        self._pages: list[Json] | None = None
 
     def part_by_page(self, name: str) -> Mapping[int, Json]:
         """The pages of one part of the provider's response, by page number; empty if it sent no such part."""
         return {} if self.archive is None else by_page(self.archive.load_part(name))
 
-    @property
+    @cached_property
     def pages(self) -> list[Json]:
         """Every page, including failed ones: `page`, `text`, `md`, `status`, and its header and footer."""
-        # Python 3.11's `cached_property` has one lock for all instances, which a slow store would hold.
-        if self._pages is None:
-            self._pages = self._read_pages()
-        return self._pages
-
-    def _read_pages(self) -> list[Json]:
         markdown = self.part_by_page("markdown")
         # A page whose Markdown failed may still have raw text.
         texts = {} if all(page.success for page in self.parsed_pages) else self.part_by_page("text")

@@ -1,7 +1,5 @@
 """Opens the archive of a job's result. `archive_format` describes the file."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 

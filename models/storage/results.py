@@ -1,7 +1,5 @@
 """Reads a job's complete or partial result from the store. A damaged file counts as lost."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress

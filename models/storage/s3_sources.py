@@ -1,7 +1,5 @@
 """Reads a document from an ``s3://`` URL under `PARSEGATE_SOURCE_ROOTS`, with the worker's own credentials."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Decides which ``s3://`` sources `PARSEGATE_SOURCE_ROOTS` allows."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 from urllib.parse import unquote

@@ -1,7 +1,5 @@
 """Reads a document from its source URL: a local file or an HTTP address. For S3, see `s3_sources`."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

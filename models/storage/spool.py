@@ -1,7 +1,5 @@
 """Holds a download until it can be added to an archive."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import IO, Final

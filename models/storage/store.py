@@ -5,8 +5,6 @@ it. With an object store, a staged file is a temporary file of this process, and
 that transaction.
 """
 
-from __future__ import annotations
-
 import glob
 import os
 import shutil

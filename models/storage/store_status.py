@@ -1,7 +1,5 @@
 """Remembers whether the file store accepts uploads, so that polls and scrapes neither load it nor hang with it."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Opens the parts in which a job keeps its pages until it completes; see `domain.result.parts`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
@@ -90,7 +88,7 @@ def as_result_lost(job_id: UUID) -> Iterator[None]:
         yield
     except FileArchived as error:
         raise ResultLost(str(error), job_id=job_id, reason=error.reason) from None
-    except (NotFound, ValueError):
+    except NotFound, ValueError:
         raise ResultLost(
             f"The stored result of job {job_id} is missing or damaged. "
             "If the provider made it, it may still have it; repeat the request in a minute. "

@@ -4,8 +4,6 @@ Triggers append a `StorageChange` whenever a document, result or uploaded file i
 The count is therefore current even while no quota is set.
 """
 
-from __future__ import annotations
-
 from hashlib import sha256
 from typing import Any, Final
 from uuid import UUID

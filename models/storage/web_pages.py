@@ -1,7 +1,5 @@
 """Recognizes a web page, such as a sign-in page, that a server sends in place of the document that a link is for."""
 
-from __future__ import annotations
-
 import codecs
 import re
 from collections.abc import Sequence

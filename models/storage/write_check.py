@@ -1,7 +1,5 @@
 """Finds out whether uploads can be stored and deleted. The dashboard, `doctor` and the metrics report this."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

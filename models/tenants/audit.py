@@ -1,7 +1,5 @@
 """Blanks a tenant's document ids, user ids and receivers in the audit log. The entries themselves stay."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final

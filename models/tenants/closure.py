@@ -1,7 +1,5 @@
 """Keeps new work and tokens out of a tenant that is being deleted."""
 
-from __future__ import annotations
-
 from domain.errors import RequestConflict
 from domain.ids import DEFAULT_TENANT
 from models.db.compiled_queries import Prepared

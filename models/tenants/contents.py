@@ -1,7 +1,5 @@
 """Finds and counts what a tenant has."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property

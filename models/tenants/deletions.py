@@ -1,7 +1,5 @@
 """The record of a tenant's deletion. Every step can be repeated, so after a crash the recorded one starts again."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from enum import StrEnum

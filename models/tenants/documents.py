@@ -4,8 +4,6 @@ Every document is hidden and removed from the store at once. Its erasure is then
 time, because it shares a queue and the provider's rate limit with other tenants' results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta

@@ -4,8 +4,6 @@ Document ids, user ids and tags are often paths and e-mail addresses. The hashed
 tombstones depend on them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Copies the budgets that were set in a trial to the live data, before that pays for anything."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Final
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """Creates and opens the trial's database, and moves a trial's tables out of the configured one."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import sqlite3

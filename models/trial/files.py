@@ -1,7 +1,5 @@
 """Moves a trial's files out of the store, so that live documents can have the same paths."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

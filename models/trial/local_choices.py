@@ -1,7 +1,5 @@
 """Copies a trial's choices of local mode to the live data, so that going live uploads nothing that was kept local."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from operator import itemgetter
 from typing import Any

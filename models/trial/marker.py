@@ -1,7 +1,5 @@
 """The row in the configured database that says whose data it holds, and which data the servers use."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 from enum import StrEnum
 from typing import Final

@@ -1,7 +1,5 @@
 """Which data this process has open."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from peewee import Database

@@ -1,7 +1,5 @@
 """Hands RabbitMQ's queues over from one data set to the other. Their names are public, so both use the same ones."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Finds the simulator's jobs in a database from before trial and live data were kept apart."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from hashlib import sha256
@@ -41,7 +39,7 @@ class Evidence:
         """Read the evidence for the open database."""
         try:
             since = datetime.fromisoformat((data_dir / SIMULATED_SINCE_FILE).read_text().strip())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return cls(None, simulator_url)
         evidence = cls(since, simulator_url)
         with reading():

@@ -1,7 +1,5 @@
 """Opens the data set that belongs to a process's provider, and switches the installation to it if necessary."""
 
-from __future__ import annotations
-
 import sys
 import time
 from dataclasses import dataclass, replace

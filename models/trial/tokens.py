@@ -1,7 +1,5 @@
 """Carries the API tokens from one data set to the other, so that a token works in both."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from decimal import Decimal

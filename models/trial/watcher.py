@@ -1,7 +1,5 @@
 """Stops a process of a distributed installation when the others switch between trial and live data."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys
@@ -51,7 +49,7 @@ def _watch(source: Database, stop: threading.Event, on_switch: Callable[[], obje
     while not stop.wait(WATCH_INTERVAL_S):
         try:
             marker = read_marker(source)
-        except (PeeweeException, ParsegateError):
+        except PeeweeException, ParsegateError:
             _disconnect(source)
             continue
         if marker is None:

@@ -1,7 +1,5 @@
 """The ``parsegate`` command. Subcommands are imported on use, so that ``--help`` stays fast."""
 
-from __future__ import annotations
-
 import errno
 import importlib
 import os
@@ -159,7 +157,7 @@ def main() -> None:
     except click.ClickException as error:
         _print_error(error.format_message())
         sys.exit(1)
-    except (click.Abort, KeyboardInterrupt):
+    except click.Abort, KeyboardInterrupt:
         _print_error("Aborted.")
         sys.exit(130)
     except ParsegateError as error:

@@ -1,7 +1,5 @@
 """The terminal table of budgets, and the notes below it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Shows a time in the budget's time zone, as the server's messages beside it do."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 from zoneinfo import ZoneInfo

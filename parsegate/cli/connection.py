@@ -1,7 +1,5 @@
 """Finds the server that the commands talk to, and connects to it."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import dataclass, field
 from typing import Any, Final

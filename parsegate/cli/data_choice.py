@@ -1,7 +1,5 @@
 """The ``--simulator`` flag of the commands that only read, and so also work without a server."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Finds and describes open billing discrepancies, for the commands that mention them beside their own work."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

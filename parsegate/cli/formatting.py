@@ -1,7 +1,5 @@
 """Formatting shared by the commands' output. It imports little, so that ``--help`` stays quick."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import timedelta
 from decimal import Decimal

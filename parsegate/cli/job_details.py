@@ -1,7 +1,5 @@
 """The text of ``parsegate jobs show``: a job's outcome, its other fields and its history."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any, Final

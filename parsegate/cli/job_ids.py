@@ -1,7 +1,5 @@
 """Job ids on the command line, which may be abbreviated."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

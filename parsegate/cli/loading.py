@@ -1,7 +1,5 @@
 """Keeps the garbage collector from scanning modules, which live as long as the process."""
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The mode of the submissions of ``parse``, ``submit`` and ``compare``, and what their flags say about local files."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

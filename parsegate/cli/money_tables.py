@@ -1,7 +1,5 @@
 """Terminal tables for quotes and usage."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

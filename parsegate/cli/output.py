@@ -3,23 +3,20 @@
 Tables are in `parsegate.cli.tables`, which commands import late because `rich` is slow to load.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import click
 
 if TYPE_CHECKING:
     from domain.settings import Settings
 
-_Result = TypeVar("_Result")
 
 json_option: Final = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 
-def print_result(result: _Result, print_text: Callable[[_Result], None], *, as_json: bool) -> None:
+def print_result[Result](result: Result, print_text: Callable[[Result], None], *, as_json: bool) -> None:
     """Print `result` as JSON, or have `print_text` print it for a person."""
     if as_json:
         print_json(result)

@@ -1,7 +1,5 @@
 """What commands say about a quote's price: the rate that it assumes, and why it may be exceeded."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import date

@@ -1,7 +1,5 @@
 """The flags that ``parse``, ``submit`` and ``quote`` share, and the request fields that they stand for."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import json

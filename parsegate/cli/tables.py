@@ -1,7 +1,5 @@
 """Terminal tables. A table that is too wide drops columns instead of truncating values."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime

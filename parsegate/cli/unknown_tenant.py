@@ -1,7 +1,5 @@
 """Tells a misspelt ``--tenant`` from a tenant that has nothing to show."""
 
-from __future__ import annotations
-
 import click
 
 from parsegate.cli.connection import call

@@ -1,7 +1,5 @@
 """Watch jobs until they finish, and show what they are waiting for."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import time
@@ -46,7 +44,7 @@ def watch_jobs(
         with display as show:
             for jobs in _follow(client, [job["job_id"] for job in submitted], timeout_s):
                 show(jobs)
-    except (KeyboardInterrupt, ParsegateError, click.ClickException):
+    except KeyboardInterrupt, ParsegateError, click.ClickException:
         for name, job in zip(names, jobs, strict=True):
             if not is_finished(job):
                 click.echo(

@@ -1,7 +1,5 @@
 """The bundled sample documents and their expected outcomes. ``scripts/make-samples`` generates the files."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from importlib.resources import files
 from pathlib import Path

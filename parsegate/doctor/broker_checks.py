@@ -1,7 +1,5 @@
 """The RabbitMQ checks of `parsegate doctor`: version, queues, permissions, dead letters, workers and policies."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator
@@ -115,7 +113,7 @@ def check_policies(management_url: str, amqp_url: str) -> str:
         )
     try:
         policies = {queue["name"]: queue.get("policy") for queue in response.json()}
-    except (ValueError, TypeError, KeyError, AttributeError):
+    except ValueError, TypeError, KeyError, AttributeError:
         raise BadSetting(f"{display_url} is not RabbitMQ's management API. Check --management.") from None
     if without_policy := [name for name in _ALL_QUEUES if name in policies and not policies[name]]:
         message = f"These queues have no policy and can fill the disk: {', '.join(without_policy)}."

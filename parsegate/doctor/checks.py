@@ -1,7 +1,5 @@
 """The checks of `parsegate doctor`. Each tests one dependency and suggests a fix, without changing anything."""
 
-from __future__ import annotations
-
 import re
 import stat
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The outcome of one check of `parsegate doctor`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

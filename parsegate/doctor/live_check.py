@@ -4,8 +4,6 @@ The simulator follows the provider's documentation. This module tests Parsegate'
 itself, and `live_probes` observes what the documentation leaves open.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

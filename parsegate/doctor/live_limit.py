@@ -1,7 +1,5 @@
 """Keeps a live check within `PARSEGATE_HOURLY_LIMIT`. The server's limiter would need a database."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Live checks of provider behaviour that is undocumented or disputed. Parsegate handles most outcomes either way."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from http import HTTPStatus
 from typing import Final

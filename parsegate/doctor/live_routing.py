@@ -1,7 +1,5 @@
 """The live check of a routed job, which sends a whole PDF but must pay only for its hard page."""
 
-from __future__ import annotations
-
 from typing import Final
 from uuid import UUID
 

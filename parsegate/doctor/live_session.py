@@ -1,7 +1,5 @@
 """The provider calls of one live check: retried while the provider is busy, recorded, and cleaned up at the end."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import re
@@ -10,7 +8,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import urlsplit
 from uuid import UUID, uuid4
 
@@ -38,7 +36,6 @@ _REDACTIONS: Final = {
     re.compile(r"llx-[\w-]+"): "[key]",
     re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE): "[id]",
 }
-_T = TypeVar("_T")
 
 
 class UnexpectedBehaviour(ParsegateError):
@@ -133,7 +130,7 @@ class LiveRun:
         """The prices that Parsegate expects on a tier."""
         return pricing_terms(tier, {}, self.prices)
 
-    def call(self, request: Callable[[], _T], retry_on: type[ParsegateError] = Transient) -> _T:
+    def call[T](self, request: Callable[[], T], retry_on: type[ParsegateError] = Transient) -> T:
         """Make a call, repeating it after `retry_on` for up to `wait_s`."""
         deadline, pause_s = time.monotonic() + self.wait_s, self._first_pause_s
         while True:
@@ -144,14 +141,14 @@ class LiveRun:
                     raise
             pause_s = _pause(pause_s, deadline)
 
-    def poll(self, fetch: Callable[[], _T | None], seconds: float) -> _T | None:
+    def poll[T](self, fetch: Callable[[], T | None], seconds: float) -> T | None:
         """The first value that is not None, or None after `seconds`."""
         deadline, pause_s = time.monotonic() + seconds, self._first_pause_s
         while (value := self.call(fetch)) is None and time.monotonic() < deadline:
             pause_s = _pause(pause_s, deadline)
         return value
 
-    def wait_for(self, fetch: Callable[[], _T | None], message: str, fix: str) -> _T:
+    def wait_for[T](self, fetch: Callable[[], T | None], message: str, fix: str) -> T:
         """The first value that is not None.
 
         Raises:

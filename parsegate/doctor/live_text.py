@@ -3,8 +3,6 @@
 Parsegate can go live with any answer, so each is an observation with advice, and none fails the check.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

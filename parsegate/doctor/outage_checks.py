@@ -1,7 +1,5 @@
 """What the workers recorded of an outage or a rejected key, and the fallback results that it left."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from domain.reach import EVERYTHING

@@ -1,7 +1,5 @@
 """The checks of `parsegate doctor` that concern only PostgreSQL."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from models.db.database import (

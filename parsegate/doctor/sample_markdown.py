@@ -1,7 +1,5 @@
 """A Markdown file with an inline picture, for the live check."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import struct

@@ -1,7 +1,5 @@
 """Generate a minimal PDF with a given number of pages."""
 
-from __future__ import annotations
-
 import ctypes
 import io
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """A minimal Excel workbook for the live check."""
 
-from __future__ import annotations
-
 import io
 import zipfile
 from collections.abc import Sequence

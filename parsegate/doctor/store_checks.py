@@ -1,7 +1,5 @@
 """The checks of the file store: that it is the database's, and that it can be written."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -5,8 +5,6 @@ IPv6 addresses that embed such an IPv4 address. The URL check only gives an earl
 transport's check of the address that it connects to.
 """
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Sequence

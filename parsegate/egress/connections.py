@@ -4,8 +4,6 @@ httpcore's own pool polls every idle socket twice for each request. With more co
 also close one that it has just given to another thread.
 """
 
-from __future__ import annotations
-
 import ssl
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Follow redirects one hop at a time, so that every hop passes the address guard."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http.cookiejar import CookieJar, DefaultCookiePolicy

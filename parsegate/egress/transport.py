@@ -7,8 +7,6 @@ Set it per request with ``extensions={"deadline_s": 30.0}``, which includes read
 ``"least_bytes_per_s"`` to require a minimum transfer rate.
 """
 
-from __future__ import annotations
-
 import functools
 import ipaddress
 import queue
@@ -31,6 +29,7 @@ from domain.errors import BadSetting
 from parsegate.egress.address_guard import AddressGuard
 from parsegate.egress.connections import ConnectionPool
 from parsegate.egress.tunnel import NestedTls, ProxyFailed, open_tunnel, proxy_errors, proxy_headers
+from parsegate_client.certificates import load_certificates
 
 MonotonicClock = Callable[[], float]
 
@@ -275,7 +274,7 @@ class _ProxyBackend(_Backend):
             return [host]
         try:
             return self._direct.addresses(host, port, seconds)
-        except (httpcore.ConnectError, httpcore.ConnectTimeout):
+        except httpcore.ConnectError, httpcore.ConnectTimeout:
             raise UncheckedHost(f"cannot look up and check the address; {LIST_HOST.format(host=host)}") from None
 
     def _connect(self, host: str, address: str, port: int, seconds: float | None) -> httpcore.NetworkStream:
@@ -317,7 +316,7 @@ class _Body(httpx.SyncByteStream):
 def _default_tls() -> ssl.SSLContext:
     """Return the default TLS context. The process shares it, because loading the CA certificates takes 20 ms."""
     try:
-        return httpx.create_ssl_context()
+        return load_certificates()
     except OSError as error:
         raise BadSetting(f"SSL_CERT_FILE must be a readable file of PEM certificates: {error}") from None
 

@@ -3,12 +3,10 @@
 httpcore's own tunnel reports a broken CONNECT like a broken request, which would put an unsent call in doubt.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Final, TypeVar
+from typing import Final
 
 import httpcore
 import httpx
@@ -16,7 +14,6 @@ import httpx
 from domain.config.proxies import Proxy, authority
 from parsegate_client.certificates import VERIFY_FAILED, certificate_advice
 
-T = TypeVar("T")
 READ_BYTES: Final = 64 * 1024
 
 
@@ -44,7 +41,7 @@ def proxy_errors(proxy: Proxy) -> Iterator[None]:
             raise ProxyFailed(proxy, "cannot connect to it") from None
         advice = certificate_advice(str(error)) or "check its name and dates"
         raise ProxyFailed(proxy, f"its certificate is not trusted; {advice}") from None
-    except (httpcore.NetworkError, httpcore.ProtocolError):
+    except httpcore.NetworkError, httpcore.ProtocolError:
         raise ProxyFailed(proxy, "it closed the connection or sent an invalid response") from None
 
 
@@ -104,7 +101,7 @@ class NestedTls(httpcore.NetworkStream):
     def get_extra_info(self, info: str) -> object:
         return self._tls if info == "ssl_object" else self._stream.get_extra_info(info)
 
-    def _run(self, operation: Callable[[], T], timeout: float | None, error_type: type[Exception]) -> T:
+    def _run[T](self, operation: Callable[[], T], timeout: float | None, error_type: type[Exception]) -> T:
         while True:
             try:
                 result = operation()

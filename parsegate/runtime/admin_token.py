@@ -1,7 +1,5 @@
 """The admin token in the data directory. Removing its file revokes it at the next start."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path

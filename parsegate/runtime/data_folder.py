@@ -1,7 +1,5 @@
 """The data directory of an embedded installation: its secret key, admin token, lock and URL."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os
@@ -105,7 +103,7 @@ def read_line(path: Path) -> str | None:
     """Return a small file's stripped text, or None if it cannot be read."""
     try:
         return path.read_text().strip()
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         return None
 
 

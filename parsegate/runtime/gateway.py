@@ -1,7 +1,5 @@
 """Runs the gateway over RabbitMQ."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import socket

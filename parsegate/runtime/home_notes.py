@@ -3,8 +3,6 @@
 A home directory that is missing or cannot be written stops nothing.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections.abc import Iterator

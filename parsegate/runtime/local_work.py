@@ -1,7 +1,5 @@
 """Says before a start that it uploads documents which were accepted in local mode."""
 
-from __future__ import annotations
-
 from domain.settings import Settings
 from models.db.database import server_now
 from models.jobs.local_only import count_leaving_jobs

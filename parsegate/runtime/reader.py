@@ -1,7 +1,5 @@
 """Serves stored data to a command while no server runs."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 from collections.abc import Iterator

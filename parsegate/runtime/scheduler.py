@@ -1,7 +1,5 @@
 """Runs the scheduler in background threads, or for one round."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator
 from functools import partial

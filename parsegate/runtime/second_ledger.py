@@ -4,8 +4,6 @@ Each data directory records the fingerprints of the keys that it has used, and a
 directories. So a directory that is moved keeps its keys, and one that is deleted no longer counts.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

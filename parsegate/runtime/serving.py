@@ -1,7 +1,5 @@
 """Runs the gateway's HTTP server and thread pool within a process."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Runs the provider simulator in this process, for demos and tests. Imported only on request."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Starts and stops the components of a process in the right order."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import sys

@@ -1,7 +1,5 @@
 """Supervises a process's long-running components until it receives a signal."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import signal

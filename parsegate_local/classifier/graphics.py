@@ -4,12 +4,10 @@ Decoration is a short list: rules, panels behind text, bullets, and artwork that
 Anything else is content. Running artwork may have words too, so the provider reads one page that has it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from domain.job.page_classes import PageReason
 from parsegate_local.pdf.draft import Draft
@@ -18,7 +16,6 @@ from parsegate_local.pdf.ink.examine import Evidence
 from parsegate_local.pdf.ink.marks import MIN_SCAN_SHARE, Kind, Mark, image_share
 from parsegate_local.pdf.layout.lines import Line
 
-_B = TypeVar("_B", bound=Box)
 _Identity = tuple[int, int, int, int]
 _ON_HARD_PAGE: Final = 0
 """Stands for the first page of artwork that the provider reads anyway. It is lower than any page's number."""
@@ -200,7 +197,7 @@ def _is_ticked(box: Mark, marks: list[Mark]) -> bool:
     return any(mark.width < _MAX_TICK_SHARE * box.width and box.contains(mark) for mark in marks)
 
 
-def _crossing(mark: Mark, boxes: list[_B]) -> list[_B]:
+def _crossing[B: Box](mark: Mark, boxes: list[B]) -> list[B]:
     return [box for box in boxes if mark.top < box.middle < mark.bottom and mark.shares_column(box)]
 
 

@@ -1,7 +1,5 @@
 """Signs in a page's arrangement that the parser has misread it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise, permutations
 from typing import Final
@@ -24,7 +22,7 @@ def has_joined_values(parts: Sequence[Block | Table]) -> bool:
         for row in table.rows:
             cells = [cell for cell in row if len(cell) > 1 and all(map(_is_short, cell))]
             for apart, joined in permutations(cells, 2):
-                are_paired = len(apart) == len(joined) and all(map(are_level, apart, joined))
+                are_paired = len(apart) == len(joined) and all(map(are_level, apart, joined, strict=True))
                 if are_paired and breaks.issuperset(apart[:-1]) and not breaks.issuperset(joined[:-1]):
                     return True
     return False

@@ -3,8 +3,6 @@
 A page is easy only if its result passed verification, and it has nothing else that the provider reads better.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import astuple, replace
 from itertools import starmap

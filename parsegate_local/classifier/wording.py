@@ -1,7 +1,5 @@
 """Signs in a page's characters that it is not plain prose."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections import Counter

@@ -1,7 +1,5 @@
 """Page estimates for HTML and EPUB."""
 
-from __future__ import annotations
-
 import re
 from html.parser import HTMLParser
 from typing import Final

@@ -1,7 +1,5 @@
 """A rough typesetter that turns visible text, page breaks and image heights into a page count."""
 
-from __future__ import annotations
-
 import math
 import re
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Detects the files to which the rule in `domain.job.long_sheets` applies."""
 
-from __future__ import annotations
-
 from typing import BinaryIO, Final
 
 from domain.result.long_pages import MIN_CUT_BYTES, would_be_cut

@@ -3,8 +3,6 @@
 The layouts follow Microsoft's [MS-DOC] and [MS-PPT].
 """
 
-from __future__ import annotations
-
 import io
 import re
 import struct
@@ -50,7 +48,7 @@ def _estimate_excel(stream: bytes) -> PageCount | None:
                 sheet = book.sheet_by_index(index)
                 cells.append(sum(value != "" for row in range(sheet.nrows) for value in sheet.row_values(row)))
                 book.unload_sheet(index)
-    except (xlrd.XLRDError, xlrd.compdoc.CompDocError, xlrd.formula.FormulaError):
+    except xlrd.XLRDError, xlrd.compdoc.CompDocError, xlrd.formula.FormulaError:
         return None
     return spreadsheet_count(cells, "office")
 

@@ -1,7 +1,5 @@
 """Page estimates for Word, Excel, PowerPoint and Visio since 2007, in the transitional and strict formats."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from dataclasses import dataclass, replace

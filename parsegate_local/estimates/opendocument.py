@@ -1,7 +1,5 @@
 """Page estimates for OpenDocument text, presentations and spreadsheets: zipped, flat or OpenOffice 1."""
 
-from __future__ import annotations
-
 import re
 from typing import BinaryIO, Final
 

@@ -1,7 +1,5 @@
 """Page estimates for Apple iWork files and unknown archives, from the names and sizes of their non-image parts."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Streams the XML parts of a zip-based document, without building trees."""
 
-from __future__ import annotations
-
 import posixpath
 from urllib.parse import unquote
 

@@ -5,8 +5,6 @@ see ``docs/spending.md``. A damaged document raises nothing here: the provider o
 problem.
 """
 
-from __future__ import annotations
-
 import struct
 from dataclasses import replace
 from typing import BinaryIO, Final

@@ -1,7 +1,5 @@
 """Page estimates for RTF. Text extractors would drop the page breaks, font sizes and declared page count."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Final

@@ -1,7 +1,5 @@
 """Page estimates for plain text, Markdown and delimited text."""
 
-from __future__ import annotations
-
 import codecs
 import csv
 import io

@@ -1,7 +1,5 @@
 """Page estimates from a file's size or cell counts. They need no parser, so they are safe outside the sandbox."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import BinaryIO, Final
 

@@ -3,8 +3,6 @@
 The checks rely on the archive's directory, never the file name, and run before any library reads the file.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import struct

@@ -3,8 +3,6 @@
 It reads a block at a time, in linear time, and opens no archive, so it is safe outside the sandbox.
 """
 
-from __future__ import annotations
-
 import base64
 import html
 import re

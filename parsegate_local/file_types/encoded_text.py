@@ -3,8 +3,6 @@
 It reads a bounded sample and opens no archive, so it is safe outside the sandbox.
 """
 
-from __future__ import annotations
-
 import re
 import string
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Detect the extension that a file's content calls for."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import BinaryIO, Final

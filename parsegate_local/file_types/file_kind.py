@@ -1,7 +1,5 @@
 """Detect a file's type from its first bytes, falling back to its name."""
 
-from __future__ import annotations
-
 import codecs
 import os
 import re

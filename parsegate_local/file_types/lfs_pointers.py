@@ -3,8 +3,6 @@
 It reads a bounded amount and opens no archive, so it is safe outside the sandbox.
 """
 
-from __future__ import annotations
-
 import re
 from typing import BinaryIO, Final
 

@@ -3,8 +3,6 @@
 It needs little memory and opens no archive itself, so it is safe outside the sandbox.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import BinaryIO, Final

@@ -1,7 +1,5 @@
 """Recognizes a picture within another file, where it may be in more formats than the parser reads."""
 
-from __future__ import annotations
-
 import codecs
 import io
 import re

@@ -3,8 +3,6 @@
 It reads a bounded amount and opens no archive, so it is safe outside the sandbox.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import BinaryIO, Final
@@ -95,7 +93,7 @@ def _is_json_key(text: str) -> bool:
         return False
     try:
         fields = json.loads(text, strict=False)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     if _is_service_account(fields):
         return True

@@ -3,8 +3,6 @@
 It opens no archive, so it is safe outside the sandbox.
 """
 
-from __future__ import annotations
-
 from typing import BinaryIO, Final
 
 from parsegate_local.file_types.encoded_text import detect_encoded_text

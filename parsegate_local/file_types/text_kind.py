@@ -1,7 +1,5 @@
 """Tells apart the formats that are stored as text. Names mislead: many exports named .xls are not Excel's."""
 
-from __future__ import annotations
-
 import io
 import re
 from typing import BinaryIO, Final, Literal

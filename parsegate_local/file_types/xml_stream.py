@@ -1,7 +1,5 @@
 """Streams an XML document to a reader, without building a tree."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import IO, Final
 

@@ -1,7 +1,5 @@
 """Tells whether a result has the addresses of a file's links."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import Final

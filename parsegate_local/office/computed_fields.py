@@ -1,7 +1,5 @@
 """The SYMBOL and EQ fields of DOCX, DOC and RTF. Word draws them from their code, and stores no result."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

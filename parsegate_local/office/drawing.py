@@ -1,7 +1,5 @@
 """The colours and fills of DrawingML, which sheets and slides share."""
 
-from __future__ import annotations
-
 from typing import Final
 from xml.etree.ElementTree import Element
 

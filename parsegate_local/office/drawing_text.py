@@ -1,7 +1,5 @@
 """The formatting of text in the shapes of DrawingML, which sheets and slides share."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from xml.etree.ElementTree import Element
 

@@ -1,7 +1,5 @@
 """Rewrites the chapters of an e-book for anydoc, which ignores raised and lowered text and most ways to hide text."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from functools import partial

@@ -1,7 +1,5 @@
 """Decodes the characters that Office stores by their code, such as ``_x000d_`` for a carriage return."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Refuses tables whose few bytes stand for millions of cells, before anydoc builds them."""
 
-from __future__ import annotations
-
 import io
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Rewrites Excel's number format codes for anydoc, which shows a bare number for any code that it does not know."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

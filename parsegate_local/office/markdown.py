@@ -3,8 +3,6 @@
 Anydoc's own renderer takes only whole documents, and has no plain text.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence

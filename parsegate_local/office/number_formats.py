@@ -1,7 +1,5 @@
 """Show a workbook's numbers as Excel does: percentages, leading zeros, currencies, fractions and dates."""
 
-from __future__ import annotations
-
 import calendar
 import math
 import re

@@ -1,7 +1,5 @@
 """Writes numbers in the numerals of Word's lists (ECMA-376, ``ST_NumberFormat``) that anydoc writes as 1, 2, 3."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from functools import partial

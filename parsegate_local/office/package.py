@@ -1,7 +1,5 @@
 """The parts of a zip-based document, in memory, so that they can be adjusted before anydoc reads them."""
 
-from __future__ import annotations
-
 import io
 import posixpath
 import re
@@ -64,7 +62,7 @@ class Package:
         """Parse a part, or return None if it is missing or malformed. Anydoc can do without it, or repair it."""
         try:
             return self.read(name)
-        except (KeyError, expat.ExpatError):
+        except KeyError, expat.ExpatError:
             return None
 
     def write(self, name: str, root: Element) -> None:

@@ -3,8 +3,6 @@
 Pictures in headers, footers, backgrounds and the templates of slides do not count, like a PDF's letterhead.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace

@@ -4,12 +4,10 @@ A text document is one page, because it has no pages until it is laid out. Each 
 sheets and slides are skipped, as the provider does by default.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import BinaryIO, Final, TypeVar
+from typing import BinaryIO, Final
 from xml.parsers.expat import ExpatError
 
 import olefile
@@ -59,7 +57,6 @@ _OUTLOOK_STREAM: Final = "__substg1.0_".encode("utf-16-le")
 _MANIFEST: Final = "META-INF/manifest.xml"
 _PACKAGE_MARKERS: Final = frozenset({"_rels/.rels", "mimetype", "content.xml", "META-INF/container.xml"})
 
-_Item = TypeVar("_Item")
 PageSelector = Callable[[int], list[int]]
 """Takes the page count and returns the 1-based page numbers to read."""
 
@@ -183,7 +180,7 @@ def _read_whole(data: bytes, format_name: Format) -> list[ParsedPage]:
     return pages or [ParsedPage(1)]
 
 
-def _select(items: Sequence[_Item], select_pages: PageSelector) -> dict[int, _Item]:
+def _select[Item](items: Sequence[Item], select_pages: PageSelector) -> dict[int, Item]:
     return {number: items[number - 1] for number in select_pages(len(items))}
 
 

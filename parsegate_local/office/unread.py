@@ -1,7 +1,5 @@
 """The warnings for content that the Office readers find, but cannot read."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Final

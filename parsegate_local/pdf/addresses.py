@@ -1,7 +1,5 @@
 """Decide whether a web address or a DOI at the end of a line goes on in the next one."""
 
-from __future__ import annotations
-
 import re
 from enum import Enum, auto
 from typing import Final

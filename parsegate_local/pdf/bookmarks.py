@@ -1,7 +1,5 @@
 """Read a PDF's bookmarks, which often name its headings. They may be damaged, cyclic or huge."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from ctypes import create_string_buffer
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Word lists, for the decisions that a page's geometry cannot make."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final

@@ -1,7 +1,5 @@
 """Open a PDF with PDFium, and inspect its pages."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

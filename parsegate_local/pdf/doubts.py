@@ -1,7 +1,5 @@
 """The ways in which a page's result can fail verification."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Final
 

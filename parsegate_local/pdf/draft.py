@@ -1,7 +1,5 @@
 """Turn the evidence about a page into a draft of its result, with every doubt about it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

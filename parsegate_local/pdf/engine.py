@@ -5,8 +5,6 @@ was given a folder, so OCR runs only with files that were just seen. And it star
 for input that does not look like a PDF, so it only gets paths that end in ``.pdf``, which it never converts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import cached_property, partial

@@ -1,7 +1,5 @@
 """Rectangles on a page."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

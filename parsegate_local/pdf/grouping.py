@@ -1,16 +1,11 @@
 """Divide a sequence by comparing neighbours."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
-from typing import TypeVar
-
-_Item = TypeVar("_Item")
 
 
-def group_neighbours(items: Iterable[_Item], belong_together: Callable[[_Item, _Item], bool]) -> list[list[_Item]]:
+def group_neighbours[Item](items: Iterable[Item], belong_together: Callable[[Item, Item], bool]) -> list[list[Item]]:
     """Group items in their order. An item begins a new group unless it belongs with the one before it."""
-    groups: list[list[_Item]] = []
+    groups: list[list[Item]] = []
     for item in items:
         if groups and belong_together(groups[-1][-1], item):
             groups[-1].append(item)

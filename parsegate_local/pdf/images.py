@@ -1,7 +1,5 @@
 """Read an image file with OCR. Each frame of a TIFF is a page."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import BinaryIO, Final

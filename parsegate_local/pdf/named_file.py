@@ -4,8 +4,6 @@ A confined child cannot open its document again, so it makes a copy. That takes 
 the copy serves every batch of the document, and the tasks that follow at once.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable

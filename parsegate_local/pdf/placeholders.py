@@ -1,7 +1,5 @@
 """Recognize a PDF whose pages only stand in for the document: a portfolio's cover, or a dynamic form's notice."""
 
-from __future__ import annotations
-
 from typing import BinaryIO, Final, NamedTuple
 
 import pypdfium2 as pdfium

@@ -1,7 +1,5 @@
 """Read a PDF in batches of pages, and its scanned pages with OCR."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Take from liteparse what PDFium does not give: recognized words, unruled tables and undrawn field values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from math import isfinite

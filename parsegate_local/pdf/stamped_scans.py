@@ -1,7 +1,5 @@
 """Recognize a scan that carries some typed text, so that its picture is read with OCR too."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from parsegate_local.pdf.geometry import Box

@@ -1,7 +1,5 @@
 """How a piece of text is set."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 Colour = tuple[int, int, int]

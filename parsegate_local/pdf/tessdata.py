@@ -1,7 +1,5 @@
 """Find Tesseract and its language data, and translate the provider's language codes into its names."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil
@@ -69,7 +67,6 @@ def installed_languages() -> OcrLanguages:
     if prefix := os.environ.get("TESSDATA_PREFIX"):
         folders = [Path(prefix), Path(prefix, "tessdata")]
     else:
-        # Python 3.12's `Path.glob` lists every folder on the way, which a confined child may not do.
         folders = [Path(folder) for pattern in _SYSTEM_FOLDERS for folder in sorted(glob(pattern), reverse=True)]
         if (program := find_program()) is not None:  # Homebrew and conda keep it beside the program.
             folders.append(Path(program).parent.parent / "share" / "tessdata")

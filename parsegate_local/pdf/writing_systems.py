@@ -1,7 +1,5 @@
 """Tell which writing system a character belongs to, where that changes how words and lines are joined."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Sequence

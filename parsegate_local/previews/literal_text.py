@@ -3,8 +3,6 @@
 The provider copies such text without escaping it, so CommonMark would show ``__init__.py`` as a bold ``init.py``.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Collection

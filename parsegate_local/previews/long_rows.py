@@ -1,7 +1,5 @@
 """Keeps the cells of a table row that is longer than its header. GitHub's rule for tables drops them."""
 
-from __future__ import annotations
-
 from markdown_it import MarkdownIt
 from markdown_it.rules_block import StateBlock
 from markdown_it.rules_block.table import escapedSplit, getLine, table

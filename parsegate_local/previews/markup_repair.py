@@ -4,8 +4,6 @@ A model writes that Markdown: it leaves tags open, puts text between table cells
 ``<`` and backslashes mean something else in Markdown. Nothing here makes HTML safe; the sanitizer runs afterwards.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections import defaultdict

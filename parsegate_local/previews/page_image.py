@@ -1,7 +1,5 @@
 """Draws one page of a PDF or an image file as a JPEG. Run it only in the sandboxed child."""
 
-from __future__ import annotations
-
 import io
 import re
 from contextlib import closing

@@ -3,8 +3,6 @@
 Run it only in the sandboxed child: a few kilobytes of tables or link references can expand to gigabytes.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Mapping

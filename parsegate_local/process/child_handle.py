@@ -7,8 +7,6 @@ The child then exits, with any program that it has started.
 A child that shares a long PDF also asks questions, each of which the parent answers; see `sharing`.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import os

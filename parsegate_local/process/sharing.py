@@ -4,8 +4,6 @@ The lead child has the task and returns the document. A helper gets the same tas
 the lead, through the parent. `Steps.read` is the children's side of this.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The result never depends on how many children take part. The batches follow from
 without regard to any other, and it is written with the findings of itself and of all earlier batches.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import traceback

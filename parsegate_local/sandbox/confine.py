@@ -1,7 +1,5 @@
 """Confines the calling process, as far as the system allows."""
 
-from __future__ import annotations
-
 import ctypes
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Prepares for the imports that a child makes after it is confined."""
 
-from __future__ import annotations
-
 import compileall
 import importlib.util
 import os

@@ -1,7 +1,5 @@
 """Restricts access to files with Landlock (https://docs.kernel.org/userspace-api/landlock.html)."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import resource

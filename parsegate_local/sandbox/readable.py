@@ -1,7 +1,5 @@
 """Chooses the files that a confined child may read and run: programs, libraries, fonts and language data."""
 
-from __future__ import annotations
-
 import mimetypes
 import os
 import sys

@@ -4,8 +4,6 @@ Only the calls that parsing needs are allowed. So there is no way to the network
 owner, times and attributes of a file, which Landlock does not protect.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import fcntl

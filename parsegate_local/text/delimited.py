@@ -5,8 +5,6 @@ however many rows away. Here a quote that does not enclose a whole cell is an or
 Spaces around a quoted cell are not part of it.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Counting cells is not enough. If rows omit their last empty cells, a comma in ea
 than their delimiter does.
 """
 
-from __future__ import annotations
-
 import re
 from enum import IntEnum
 from itertools import takewhile

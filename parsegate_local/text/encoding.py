@@ -1,7 +1,5 @@
 """Decodes text by its byte order mark, by the encoding that is stated for it, or else by chardet's guess."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 Mail programs and browsers show them, but Python knows them only in Windows's Shift JIS (cp932).
 """
 
-from __future__ import annotations
-
 import codecs
 import re
 from typing import Final

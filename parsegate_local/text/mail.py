@@ -1,7 +1,5 @@
 """Reads an e-mail, a mailbox or a saved web page (MHTML) as one page. Attachments are named, but not read."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -282,7 +280,7 @@ def _decode_header(value: str) -> str:
         try:
             pieces = decode_header(words[0])
             return "".join(decode_text(raw, charset) if isinstance(raw, bytes) else raw for raw, charset in pieces)
-        except (HeaderParseError, DocumentRefused, ValueError):
+        except HeaderParseError, DocumentRefused, ValueError:
             return words[0]
 
     text = value if value.isascii() else decode_text(value.encode(errors="surrogateescape"))

@@ -17,8 +17,6 @@ In this mail, each "·" stands for a space on an otherwise empty line::
 The first such line stays, because a known header follows it. The second becomes empty, so the note starts the body.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import Final
@@ -28,7 +26,7 @@ _BLANK_LINE: Final = re.compile(rb"^[ \t]++(?=\r?\n)", re.M)
 _HEADER: Final = rb"(?!--)[!-9;-~]++:.*+\n"
 """Such as "Subject: Fees", but not the boundary "--part:1"."""
 _HEADER_LINES: Final = re.compile(rb"(?:%s|[ \t].*+\n)*" % _HEADER)
-"""Any number of lines such as "Subject: Fees" and " Score: -1.9". Python 3.11.2 matches too much with "*+"."""
+"""Any number of lines such as "Subject: Fees" and " Score: -1.9"."""
 _HEADERS_OR_BLANK_LINE: Final = re.compile(
     rb"^(?P<boundary>--.*+\n)?(?P<headers>%s%s)|%s" % (_HEADER, _HEADER_LINES.pattern, _BLANK_LINE.pattern), re.M
 )

@@ -1,7 +1,5 @@
 """Reads a mail file block by block, and undoes what editors and old systems did to its source."""
 
-from __future__ import annotations
-
 import codecs
 from collections.abc import Iterable, Iterator
 from functools import partial

@@ -4,8 +4,6 @@ A line that starts with "From " comes before each message. Programs write the re
 do not escape a sentence that starts with "From".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from email.parser import BytesHeaderParser

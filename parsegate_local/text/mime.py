@@ -1,7 +1,5 @@
 """Parses a message into its parts and removes their transfer encodings, also where the standard library does not."""
 
-from __future__ import annotations
-
 import binascii
 import quopri
 import re

@@ -4,8 +4,6 @@ The whole document is loaded into memory, so one of more than `MAX_TEXT_BYTES` i
 is the one that the upload stated.
 """
 
-from __future__ import annotations
-
 import re
 from typing import BinaryIO, Final
 

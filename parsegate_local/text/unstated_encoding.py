@@ -1,7 +1,5 @@
 """Finds the files whose result depends on a guess of their encoding."""
 
-from __future__ import annotations
-
 from typing import BinaryIO
 
 from parsegate_local.file_types.file_kind import MAX_TEXT_BYTES, file_kind

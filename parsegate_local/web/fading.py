@@ -3,8 +3,6 @@
 Such text stays out of the result, because only running the page would tell it from text that nobody ever sees.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping

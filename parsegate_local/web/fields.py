@@ -1,7 +1,5 @@
 """Turns what is ticked, chosen or typed in a form into text."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from bs4.element import Tag

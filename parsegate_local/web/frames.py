@@ -1,7 +1,5 @@
 """Reads the frames and shadow trees that a page holds itself, and names the frames that are in missing files."""
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Sequence

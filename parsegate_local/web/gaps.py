@@ -1,7 +1,5 @@
 """Writes a space where only a style keeps two texts apart, so that "4.1" and "30 days" never read as "4.130 days"."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from itertools import islice

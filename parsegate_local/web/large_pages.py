@@ -1,7 +1,5 @@
 """Reads pages that are too large to be parsed into a tree. Each pattern scans a page once."""
 
-from __future__ import annotations
-
 import re
 from html import unescape
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the files that a page links to, within its own archive or book. Nothing is ever downloaded."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from urllib.parse import unquote, urldefrag, urljoin

@@ -1,7 +1,5 @@
 """Numbers the items of ordered lists as a browser does."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final

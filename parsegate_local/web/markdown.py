@@ -4,8 +4,6 @@ Text stays unescaped until the block around it is complete. Finished Markdown is
 outer elements leave it alone.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import partial

@@ -3,8 +3,6 @@
 A comment begins only outside tags, scripts and other comments, so the page is scanned once from its start.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from html import escape

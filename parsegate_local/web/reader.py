@@ -1,7 +1,5 @@
 """Converts a web page to Markdown and plain text."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

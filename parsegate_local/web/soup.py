@@ -1,7 +1,5 @@
 """Parses HTML into a tree, in time that is proportional to its length."""
 
-from __future__ import annotations
-
 import re
 from itertools import islice
 from typing import Any, Final

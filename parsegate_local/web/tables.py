@@ -1,7 +1,5 @@
 """Places the cells of an HTML table in rows and columns, as a browser does."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

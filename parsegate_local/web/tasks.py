@@ -1,7 +1,5 @@
 """Marks the tasks of a Confluence page as done or open. The wiki draws their boxes with a style sheet."""
 
-from __future__ import annotations
-
 from bs4 import BeautifulSoup
 
 from parsegate_local.web.fields import TICKED, UNTICKED

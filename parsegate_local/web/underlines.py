@@ -1,7 +1,5 @@
 """Writes ≥, ≤ and ± where a page underlines >, < and +."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final

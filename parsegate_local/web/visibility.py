@@ -4,8 +4,6 @@ It also writes the signs that a symbol font or an underline shows, and a space w
 The readings of ruby are removed too, because they would run into the words that they annotate.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Normalize extracted text and render tables as plain text, without adding content."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -5,8 +5,6 @@ are replaced at the end: in Markdown by the provider's ``<sup>``, ``<sub>`` and 
 lowered characters and ``~~``. Bold and italic text is marked in the same way, for `markdown_writer`.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ Whether a sign is markup depends on its neighbours, so each function takes the w
 cell. That text is unescaped. It may hold `Marks`, and the results of `link`, `code` and `verbatim`.
 """
 
-from __future__ import annotations
-
 import re
 import string
 import unicodedata

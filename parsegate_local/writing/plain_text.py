@@ -1,7 +1,5 @@
 """Writes plain text as Markdown that a renderer shows as the same text. Its lines, indentation and lists stay."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

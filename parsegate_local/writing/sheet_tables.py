@@ -3,8 +3,6 @@
 An empty row may end a table, or only set off a total or a group of rows. The kinds of values after it decide.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """The common signs of the symbol fonts, which show something else than their characters, such as π for p."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

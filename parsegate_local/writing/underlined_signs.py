@@ -1,7 +1,5 @@
 """People type ≥, ≤ and ± by underlining >, < and +. Without its underline, such a sign says something else."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple

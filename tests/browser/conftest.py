@@ -1,7 +1,5 @@
 """Browser fixtures: a gateway seeded with a day of spending, and pages monitored for errors and external requests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from io import BytesIO

@@ -1,7 +1,5 @@
 """Seed data for the dashboard: one day at a small company."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta

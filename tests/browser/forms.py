@@ -1,7 +1,5 @@
 """Walks through the dashboard's forms, for the tests that look at every page."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from playwright.sync_api import Page

@@ -1,7 +1,5 @@
 """Page interaction by mouse, or by keyboard alone with Tab to reach each element."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -4,8 +4,6 @@ Every test also fails on console errors, CSP violations and requests to other ho
 `tests.browser.conftest.Visit`).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Screenshots of every page, with data and empty. ``--screenshots FOLDER`` keeps them for `scripts/screenshots`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import pytest

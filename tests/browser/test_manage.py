@@ -1,7 +1,5 @@
 """The overview, budgets, tokens, deliveries and actions on many jobs, in a real browser."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """An installation behind real nginx with the shipped configuration: TLS, a path prefix, the API and the dashboard."""
 
-from __future__ import annotations
-
 import re
 import socket
 import ssl

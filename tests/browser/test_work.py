@@ -1,7 +1,5 @@
 """The dashboard's job, service, dead letter and webhook pages in a real browser."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Command line of the chaos suite. Run it through `scripts/chaos`."""
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Three nodes of RabbitMQ behind a load balancer, one of which is killed at a time."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """A steady stream of forged webhooks, none of which may be accepted."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator, Sequence

@@ -3,8 +3,6 @@
 Each scenario asserts that its fault took effect.
 """
 
-from __future__ import annotations
-
 import time
 from random import Random
 from typing import Final

@@ -1,7 +1,5 @@
 """RabbitMQ and PostgreSQL, each on a test host of its own."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any, Final

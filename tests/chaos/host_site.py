@@ -1,7 +1,5 @@
 """An installation in which every server and process has a test host of its own."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass

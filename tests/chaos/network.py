@@ -4,8 +4,6 @@ Each host is a network namespace, and they share the file system. Nothing has a 
 network. The kernel removes the hosts when their last process ends.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import re

@@ -1,7 +1,5 @@
 """Split and routed documents go through killed processes and lost responses, on a budget that grows in small steps."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Submit documents while a scenario injects faults, then verify the outcome against the simulator."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Fault scenarios. Each one repairs what it broke and reports when it did."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal
@@ -11,7 +9,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from itertools import cycle
 from random import Random
-from typing import Final, Generic, TypeVar
+from typing import Final
 from uuid import UUID
 
 import psycopg
@@ -24,7 +22,6 @@ from tests.support.system.installation import SECRET_KEY
 from tests.support.system.processes import Program
 from tests.support.waiting import until
 
-_S = TypeVar("_S", bound=Site)
 USUAL_S: Final = 30.0
 RESTARTED_S: Final = 60.0
 """Where a node of RabbitMQ was started again; its own start counts."""
@@ -62,7 +59,7 @@ class FaultReport:
 
 
 @dataclass(frozen=True)
-class Scenario(Generic[_S]):
+class Scenario[S: Site]:
     """A way to break an installation.
 
     Args:
@@ -72,9 +69,9 @@ class Scenario(Generic[_S]):
     """
 
     name: str
-    strike: Callable[[_S, float, Random], FaultReport]
+    strike: Callable[[S, float, Random], FaultReport]
     max_recovery_s: float = USUAL_S
-    prepare: Callable[[_S], None] = lambda site: None
+    prepare: Callable[[S], None] = lambda site: None
 
 
 def repeat_fault(

@@ -1,7 +1,5 @@
 """Installations for fault injection, each with its own servers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager

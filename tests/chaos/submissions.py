@@ -1,7 +1,5 @@
 """Documents of known text, and an upload service that sends each until it is accepted."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -125,6 +123,6 @@ class UploadService:
                 channel.confirm_delivery()
                 body = submit_message(submission.document, submission.tier, submission.document_id)
                 channel.basic_publish("", "submit", body, mandatory=True)
-        except (AMQPError, AMQPConnectorException, OSError):
+        except AMQPError, AMQPConnectorException, OSError:
             return False
         return True

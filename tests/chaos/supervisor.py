@@ -1,7 +1,5 @@
 """Programs that are started again when they end, as a service manager would."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Verify outcomes independently of Parsegate, from the provider's counters and the documents' known text."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Fixtures shared by the integration tests."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Compares the ledger with an in-memory model over random histories, checking every invariant after every step."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace

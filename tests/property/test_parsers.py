@@ -1,7 +1,5 @@
 """Every parser of untrusted input either accepts it or raises a Parsegate error, in bounded time."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

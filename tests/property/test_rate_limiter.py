@@ -1,7 +1,5 @@
 """Checks the rate limiter against a model of the provider's windows, with random histories and a fake clock."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise

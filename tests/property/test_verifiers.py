@@ -1,7 +1,5 @@
 """No mutation of a signed message verifies. Expected signatures are computed independently from the specification."""
 
-from __future__ import annotations
-
 import hmac
 import json
 from base64 import b64decode, b64encode

@@ -1,7 +1,5 @@
 """Run simulated histories or mutation tests. See `scripts/simulate` for usage."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -1,7 +1,5 @@
 """Simulated database, store and broker that can pause, fail or crash between any two steps."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Sequence
 from dataclasses import dataclass, field

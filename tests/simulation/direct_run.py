@@ -4,8 +4,6 @@ The saving that Parsegate reports must be their difference in a calm history, an
 `docs/spending.md` names the cases in which it is another figure, and each is marked below.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

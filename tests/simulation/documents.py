@@ -1,7 +1,5 @@
 """Documents of several pages. Such a document's text states its length, so every model can lay it out."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from random import Random

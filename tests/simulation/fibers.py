@@ -4,8 +4,6 @@ Threads rather than generators let production code run unchanged, with its own p
 context. A fiber yields only at `Fibers.pause`.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable, Iterator

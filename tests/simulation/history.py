@@ -3,8 +3,6 @@
 Faults then stop, and all jobs must finish.
 """
 
-from __future__ import annotations
-
 import shutil
 import sqlite3
 import tempfile

@@ -1,7 +1,5 @@
 """Invariants checked after every step and at the end, against the ledger, the provider and the stored results."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ program changes the histories, so a bug's seed may stop finding it. Other seeds 
 the one to write down.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

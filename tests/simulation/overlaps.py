@@ -4,8 +4,6 @@ The jobs differ in their page selection, `split` and `routing`, and users cancel
 submitted the next day, when a result that the budget truncated could be completed.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Simulated users, who submit, cancel, retry and delete documents as the gateway would for them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from functools import partial

@@ -1,7 +1,5 @@
 """Simulated workers and schedulers: production code and middleware, in processes that can be killed."""
 
-from __future__ import annotations
-
 import math
 import random as random_module
 from collections.abc import Callable, Mapping
@@ -159,7 +157,7 @@ class Stop:
     def _nap_s(self) -> float:
         try:
             due_at = next_sweep_at()
-        except (StoreUnavailable, OperationalError):
+        except StoreUnavailable, OperationalError:
             return 0.0
         left_s = self._max_sleep_s if due_at is None else (due_at - self._fibers.now).total_seconds()
         return min(left_s, self._max_sleep_s)

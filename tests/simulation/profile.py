@@ -1,7 +1,5 @@
 """The fault rates of a simulation run. Each seed draws its own, and leaves some faults off."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import timedelta
 from random import Random

@@ -3,8 +3,6 @@
 It counts created jobs and charges independently of the code under test.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

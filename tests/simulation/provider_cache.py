@@ -1,7 +1,5 @@
 """The provider's cache, as its docs describe it. It shares no code with Parsegate."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from datetime import datetime, timedelta

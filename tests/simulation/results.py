@@ -1,7 +1,5 @@
 """What users see in the results of completed jobs. They look before they delete a document, and at the end."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

@@ -4,8 +4,6 @@ They are judged from the provider's bills, from what the users did, and from the
 text names the provider job that parsed it, so nothing that Parsegate notes about sharing is read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta

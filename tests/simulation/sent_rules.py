@@ -1,7 +1,5 @@
 """Compares the list of sent files with the uploads that the provider received."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 from uuid import UUID

@@ -1,7 +1,5 @@
 """The simulation keeps every invariant, is deterministic, and detects injected bugs."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

@@ -4,8 +4,6 @@ The requests differ in their page selection, `split`, `routing` and `disable_cac
 are deleted in between. In some histories pages fail, and in some the reuse period is limited at first.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from random import Random

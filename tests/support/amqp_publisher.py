@@ -1,7 +1,5 @@
 """Runs the gateway's publisher against RabbitMQ, and reads what it has published."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator

@@ -1,7 +1,5 @@
 """Puts jobs and attempts into the state that a test starts from, through the real writer."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from uuid import uuid4
 

@@ -1,7 +1,5 @@
 """A Dramatiq broker and worker on RabbitMQ, for actors that a test defines."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """The screens, colour schemes and other parameters that the browser tests share."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import pytest

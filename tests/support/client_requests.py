@@ -3,8 +3,6 @@
 Each is byte for byte what the client sent, except for the host, the boundary and the token.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

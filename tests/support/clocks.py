@@ -1,7 +1,5 @@
 """Clocks for a gateway that a test can advance or make fail."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from domain.errors import StoreUnavailable

@@ -1,7 +1,5 @@
 """Reads a dashboard page without a browser."""
 
-from __future__ import annotations
-
 import re
 from html import unescape
 

@@ -1,7 +1,5 @@
 """Logs in to the dashboard and sends its forms, without a browser."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """Migrated SQLite and PostgreSQL databases, and sample submissions."""
 
-from __future__ import annotations
-
 import atexit
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """Creates dead letters on a real RabbitMQ, the way Parsegate or the broker would."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

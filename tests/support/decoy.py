@@ -4,8 +4,6 @@ If the guard is broken, the request arrives here instead of at somebody's real s
 on the pure function, in unit/test_address_guard.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Runs a gateway on a real socket in the test process, with SQLite or PostgreSQL and any publisher."""
 
-from __future__ import annotations
-
 import json
 import socket
 import time

@@ -3,8 +3,6 @@
 It prints its URL and a token, and exits when standard input closes.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

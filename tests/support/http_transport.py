@@ -1,7 +1,5 @@
 """A transport and raw requests for testing an HTTP protocol without a socket."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

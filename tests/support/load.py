@@ -1,7 +1,5 @@
 """Load helpers for a standalone gateway on RabbitMQ and PostgreSQL: memory, slow senders and latency."""
 
-from __future__ import annotations
-
 import math
 import resource
 import socket

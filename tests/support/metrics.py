@@ -1,7 +1,5 @@
 """Reads a gateway's Prometheus metrics."""
 
-from __future__ import annotations
-
 import httpx
 from prometheus_client.parser import text_string_to_metric_families
 

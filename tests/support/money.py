@@ -1,7 +1,5 @@
 """Builds jobs with reservations and costs."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from uuid import uuid4
 from zoneinfo import ZoneInfo

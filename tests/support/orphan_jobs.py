@@ -1,7 +1,5 @@
 """Creates provider jobs that the database does not know, as after a restore from backup."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 from uuid import uuid4

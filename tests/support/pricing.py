@@ -1,7 +1,5 @@
 """Prices a request in the steps that a worker takes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

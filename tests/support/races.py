@@ -1,17 +1,13 @@
 """Runs two concurrent transactions on the same rows in a fixed order."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 from models.db.database import close_connection, database, is_postgres, transaction
 
-_T = TypeVar("_T")
 
-
-def overtaken(late: Callable[[], _T], change: Callable[[], object], then: Callable[[], object] = lambda: None) -> _T:
+def overtaken[T](late: Callable[[], T], change: Callable[[], object], then: Callable[[], object] = lambda: None) -> T:
     """Start `late` before `change` commits, and return its result.
 
     On PostgreSQL it reads the old rows. SQLite has one writer, so there it may not have started yet. `then` runs in the
@@ -26,7 +22,7 @@ def overtaken(late: Callable[[], _T], change: Callable[[], object], then: Callab
         return other.result()
 
 
-def run_and_disconnect(work: Callable[[], _T]) -> _T:
+def run_and_disconnect[T](work: Callable[[], T]) -> T:
     """Run `work`, then close this thread's database connection."""
     try:
         return work()

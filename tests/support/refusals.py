@@ -1,7 +1,5 @@
 """Expecting an error by its reason code."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest

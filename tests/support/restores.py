@@ -1,7 +1,5 @@
 """Takes a `World` through a backup, further work and a restore."""
 
-from __future__ import annotations
-
 import shutil
 import sqlite3
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The gateway's routes, without a running server."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from gateway.dependencies import Dependencies, host_now

@@ -1,7 +1,5 @@
 """A budget of ten pages, and jobs that use it up."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Creates and fails jobs directly in the database, for the tests of routes."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """A time zone in which it is about noon: a test of a day's budget must not run over midnight."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 

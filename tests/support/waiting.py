@@ -1,12 +1,8 @@
 """Polls with backoff for work done by other threads or processes."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
-from typing import Final, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 LIMIT_S: Final = 30.0
 MIN_PAUSE_S: Final = 0.005
@@ -24,7 +20,7 @@ def poll_ticks(seconds: float) -> Iterator[None]:
         yield
 
 
-def until(look: Callable[[], T | None], seconds: float = LIMIT_S, *, what: str = "it was not so") -> T:
+def until[T](look: Callable[[], T | None], seconds: float = LIMIT_S, *, what: str = "it was not so") -> T:
     """Poll `look` and return its first truthy result. Raises AssertionError after `seconds`."""
     for _ in poll_ticks(seconds):
         if found := look():

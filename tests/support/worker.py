@@ -1,7 +1,5 @@
 """A real Dramatiq worker with rate limiting, over a `World`. The test delivers its messages one at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace

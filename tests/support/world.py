@@ -1,7 +1,5 @@
 """Runs the actors' functions against a database and the simulator. The test controls messages and time."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections import deque

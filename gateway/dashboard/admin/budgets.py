@@ -1,7 +1,5 @@
 """Forms that create, edit and remove budgets, through the same code as ``/v1/budget``."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The page of outgoing events: each delivery's outcome, resending, and receivers that keep failing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Pages that list, create, edit and revoke API tokens."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime

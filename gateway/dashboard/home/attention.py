@@ -1,7 +1,5 @@
 """What needs a viewer's attention, most urgent first. The home page polls this, so every query must be cheap."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import timedelta

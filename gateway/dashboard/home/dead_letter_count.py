@@ -1,7 +1,5 @@
 """The number of dead letters, remembered so that a polling page does not connect to RabbitMQ every time."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from domain.errors import ParsegateError

@@ -1,7 +1,5 @@
 """Today's saving in each hour, remembered so that a polling page builds the report only once a minute."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

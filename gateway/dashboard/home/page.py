@@ -1,7 +1,5 @@
 """The home page, and the part of it that is polled."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Deletes a job's document, after a page that says what is removed and what stays."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from hashlib import sha256

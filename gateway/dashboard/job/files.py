@@ -1,7 +1,5 @@
 """A job's files, authorized as in the API but authenticated by the session."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from pathlib import PurePosixPath
 from uuid import UUID

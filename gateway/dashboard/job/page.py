@@ -1,7 +1,5 @@
 """A job's page and its actions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """The retry of one job: first its review, then the action."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """The routes under ``/dashboard/jobs/{job_id}``."""
 
-from __future__ import annotations
-
 from gateway.dashboard.job.delete import DeleteDocumentPage
 from gateway.dashboard.job.files import JobOriginal, JobPreview, JobResult
 from gateway.dashboard.job.page import CancelJobAction, JobPage

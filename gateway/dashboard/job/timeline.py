@@ -1,7 +1,5 @@
 """A job's timeline: messages, state changes, provider calls, ledger entries, events and webhooks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Prepares a few pages of a document and of its result, to be shown side by side."""
 
-from __future__ import annotations
-
 import io
 import pickle
 from collections.abc import Iterator, Sequence
@@ -167,7 +165,7 @@ def render_pages(dependencies: Dependencies, job: Job, view: DocumentView) -> li
     pages = [(plain.page.markdown, is_literal_page(job, plain.page)) for plain in view.pages]
     try:
         rendered = dependencies.renderers.render_markdown(pages, urls)
-    except (DocumentRefused, Waiting, StoreUnavailable, ParserInternalError):
+    except DocumentRefused, Waiting, StoreUnavailable, ParserInternalError:
         return list(view.pages)
     return [
         PageView(plain.page, html, is_shortened or len(plain.page.markdown) == MAX_CHARACTERS)

@@ -1,7 +1,5 @@
 """Retries, buys or cancels many jobs: first a review with the possible cost, then the action and its outcomes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What an action on many jobs or files did to each."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 from uuid import UUID

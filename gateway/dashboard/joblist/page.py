@@ -1,7 +1,5 @@
 """The job list, and the form that submits files."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """The review that comes before a retry, of one job or of many: what is uploaded, and at what price."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final

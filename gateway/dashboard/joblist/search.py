@@ -1,7 +1,5 @@
 """The job list's search form, which also selects the jobs for an action on all matches."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final

@@ -1,7 +1,5 @@
 """Submits each file of the upload form as a job of its own."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any, Final
 from uuid import NAMESPACE_OID, uuid5

@@ -1,7 +1,5 @@
 """The words of the upload form's field for an encoding."""
 
-from __future__ import annotations
-
 from typing import Final
 
 COMMON_ENCODINGS: Final = {

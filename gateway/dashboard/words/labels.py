@@ -1,7 +1,5 @@
 """The words for states, tiers, modes and the other closed sets of codes. Templates use ``code | words("state")``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

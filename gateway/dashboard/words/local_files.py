@@ -1,7 +1,5 @@
 """Why an uploaded file is not sent to the provider."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """A few words for each reason code of a job, a dead letter or a rejected webhook. The message has the details."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

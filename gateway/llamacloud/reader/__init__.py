@@ -4,8 +4,6 @@
 the stored v2 result in v1's shapes.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

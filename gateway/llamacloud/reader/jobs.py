@@ -1,7 +1,5 @@
 """``upload`` and ``job/{job_id}``: submitting a document through the v1 interface, and polling its job."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, Literal, Self
 from urllib.parse import parse_qs

@@ -1,7 +1,5 @@
 """The pages of v1's `json` result, made from the v2 parts. Fields that v1 has no name for keep their v2 names."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ The mapping follows the provider's migration guide
 (https://developers.llamaindex.ai/llamaparse/parse/guides/migration-v1-to-v2/).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final

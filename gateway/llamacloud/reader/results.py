@@ -1,7 +1,5 @@
 """``job/{job_id}/result/...``: a completed job's text, pages, images and files in v1's shapes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """Translates the fields of a v1 upload form into a v2 create request, by the table in `options`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Converters from the text of a v1 form field to its value. Each raises `ValueError` with what it expects."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """``GET /v1/audit``: the audit log of administrative changes."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import falcon.asgi

@@ -1,7 +1,5 @@
 """``/v1/dead-letters``: list, replay and delete rejected or failed messages."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from itertools import islice

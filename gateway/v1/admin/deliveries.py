@@ -1,7 +1,5 @@
 """``/v1/deliveries`` and ``/v1/endpoints``: outgoing events and failing receivers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, Self
 from uuid import UUID

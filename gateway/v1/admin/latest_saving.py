@@ -1,7 +1,5 @@
 """The installation's saving, for `/metrics`. It takes a usage report, which is too slow to build for every scrape."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from typing import Final

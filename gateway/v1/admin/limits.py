@@ -1,13 +1,10 @@
 """``/v1/limits``: the rate limits for provider calls. A change takes effect in every process as soon as it commits."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Annotated, Any, Final, Literal, Self
+from typing import Annotated, Any, Final, Literal, Self, TypedDict
 
 import falcon.asgi
 from pydantic import ConfigDict, Field
-from typing_extensions import TypedDict
 
 from domain.ratelimit.policy import configured_limits
 from gateway.dependencies import Dependencies

@@ -1,7 +1,5 @@
 """``GET /metrics``: Prometheus metrics for the whole installation."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Liveness, readiness and the parsing mode."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from datetime import datetime
@@ -168,7 +166,7 @@ async def _check_database(dependencies: Dependencies) -> str | None:
     try:
         async with asyncio.timeout(DATABASE_TIMEOUT_S):
             await run_in(dependencies.pool, check_schema)
-    except (StoreUnavailable, TimeoutError):
+    except StoreUnavailable, TimeoutError:
         return "the database is unavailable"
     except Misconfigured as error:
         return str(error)

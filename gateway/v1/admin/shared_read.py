@@ -1,14 +1,12 @@
 """Reads from the database for `/metrics`, which must answer in time even if the database does not."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from domain.errors import StoreUnavailable
 from gateway.http.threads import run_in
@@ -16,11 +14,9 @@ from gateway.http.threads import run_in
 MAX_WAIT_S: Final = 4.0
 """Well below Prometheus's default timeout of ten seconds, after which the gateway would count as down."""
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True)
-class Reading(Generic[T]):
+class Reading[T]:
     """The result of the last read that succeeded.
 
     Attributes:
@@ -36,7 +32,7 @@ class Reading(Generic[T]):
         return self.late_s is None
 
 
-class SharedRead(Generic[T]):
+class SharedRead[T]:
     """Runs one read at a time, so that a silent database takes one thread however often it is scraped."""
 
     def __init__(self, pool: ThreadPoolExecutor, read: Callable[[], T]) -> None:

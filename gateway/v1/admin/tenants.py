@@ -1,7 +1,5 @@
 """``/v1/tenants/{name}``: what a tenant has, and its deletion."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import asdict
 from itertools import islice

@@ -1,7 +1,5 @@
 """``/v1/tokens``: list, create and revoke API tokens."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """``POST /v1/documents/{job_id}/cancel``, ``.../cancel-unsent`` and ``.../retry``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import asdict, replace
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """``/v1/batches``: documents submitted together, with one quote, one progress view and one final event."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from datetime import datetime
@@ -287,7 +285,7 @@ def _batch_id(given: Mapping[str, Any]) -> UUID | None:
         return None
     try:
         return UUID(value)
-    except (ValueError, AttributeError, TypeError):
+    except ValueError, AttributeError, TypeError:
         raise RequestRejected("batch_id must be a UUID.") from None
 
 

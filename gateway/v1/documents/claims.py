@@ -1,7 +1,5 @@
 """``PUT`` and ``DELETE /v1/documents/{job_id}/claims/{claim}``: the output folders that wait for a job."""
 
-from __future__ import annotations
-
 import re
 from typing import Annotated, Final
 from uuid import UUID

@@ -1,7 +1,5 @@
 """Deletes a job's document, and reports what was removed."""
 
-from __future__ import annotations
-
 from typing import Final, Self
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """The filters and pagination cursor of ``GET /v1/documents``."""
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from datetime import datetime
 from typing import Annotated, Final
@@ -113,7 +111,7 @@ def decode_cursor(cursor: str) -> JobCursor | None:
     try:
         created_at, _, job_id = urlsafe_b64decode(cursor.encode() + b"==").decode().partition(" ")
         return JobCursor(parse_utc(created_at), UUID(job_id))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

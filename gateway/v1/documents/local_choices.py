@@ -1,7 +1,5 @@
 """``POST /v1/local-choices`` and its ``end``: a choice of local mode for files that the caller names by their hash."""
 
-from __future__ import annotations
-
 from typing import Annotated
 from uuid import uuid4
 

@@ -1,7 +1,5 @@
 """``POST /v1/local-only`` and its search: the tag `local-only` for files that the caller names by their hash."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Annotated, Final

@@ -4,8 +4,6 @@ Each event is a transition with its history id, so a client that reconnects with
 event, `end`, carries the job. Reconnecting after it returns 204, which tells a browser to stop.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from typing import Annotated, Final, Literal

@@ -1,7 +1,5 @@
 """``POST /v1/redo``: re-parse fallback results with LlamaParse."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Sequence

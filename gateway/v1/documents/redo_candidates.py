@@ -1,13 +1,11 @@
 """Finds the documents that a redo uploads."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import PurePosixPath
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from domain.errors import NotFound, ResultLost
 from domain.job.coverage import is_spreadsheet, is_word_or_slides
@@ -31,8 +29,6 @@ from parsegate_local.file_types.non_documents import detect_non_document, has_js
 FILES_AT_ONCE: Final = 16
 """An object store takes about 25 ms for each file. These readers use half of the connections that are kept open."""
 _STEMS_OF_UNNAMED_FILES: Final = frozenset({"stdin", "document"})
-
-T = TypeVar("T")
 
 
 class RedoCandidates(NamedTuple):
@@ -75,7 +71,7 @@ def _find_restrictions(jobs: Sequence[Job], selection: RedoSelection) -> list[Re
     ]
 
 
-async def map_concurrently(read: Callable[[Job], Awaitable[T]], jobs: Sequence[Job]) -> list[T]:
+async def map_concurrently[T](read: Callable[[Job], Awaitable[T]], jobs: Sequence[Job]) -> list[T]:
     """Call `read` for `FILES_AT_ONCE` jobs at a time, and return the results in order."""
     results: list[T] = []
     for first in range(0, len(jobs), FILES_AT_ONCE):

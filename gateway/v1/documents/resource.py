@@ -1,7 +1,5 @@
 """``/v1/documents``: submit documents, and list, get and delete jobs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """``POST /v1/documents/{job_id}/quote-retry``: whether a retry would upload its document, and at what price."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from uuid import UUID

@@ -1,7 +1,5 @@
 """``GET /v1/documents/running``: a short list for callers that poll for many jobs."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import falcon.asgi

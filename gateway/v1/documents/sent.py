@@ -1,7 +1,5 @@
 """``GET /v1/sent``: the files that were uploaded to the provider."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """``GET /v1/storage``: each tenant's stored bytes and quota."""
 
-from __future__ import annotations
-
 import falcon.asgi
 
 from gateway.http.auth import bearer_of

@@ -1,7 +1,5 @@
 """Builds and validates a submission from a request's fields, without reading the document."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from types import NoneType
 from typing import Annotated, Any, Final, get_args

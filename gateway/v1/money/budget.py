@@ -1,7 +1,5 @@
 """``/v1/budget``: budget limits, spending and forecasts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta

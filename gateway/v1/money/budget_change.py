@@ -1,16 +1,13 @@
 """Parses and validates the body of ``PUT /v1/budget``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
-from typing import Annotated, Any, Final, Literal, NotRequired
+from typing import Annotated, Any, Final, Literal, NotRequired, TypedDict
 from zoneinfo import ZoneInfo
 
 from pydantic import ConfigDict, Field
-from typing_extensions import TypedDict
 
 from domain.errors import RequestRejected
 from domain.money.amounts import (

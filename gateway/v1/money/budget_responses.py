@@ -1,7 +1,5 @@
 """The responses of ``/v1/budget``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """``/v1/drifts``: billing discrepancies and operators' explanations of them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from decimal import Decimal
 from typing import Annotated, Final, Self

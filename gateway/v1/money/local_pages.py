@@ -1,7 +1,5 @@
 """Counts the pages that `routing=auto` would parse locally, before a document is submitted."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -64,7 +62,7 @@ class LocalPageCounter:
         try:
             async with self._permits.permit(submission.tenant, wait_s=deadline - time.monotonic()):
                 return await run_in(self._pool, classify)
-        except (Problem, Waiting):
+        except Problem, Waiting:
             return replace(document, routing_note=UNCLASSIFIED)
 
     def _classify(self, submission: Submission, document: Counted, content: BinaryIO, deadline: float) -> Counted:

@@ -1,20 +1,17 @@
 """Counts the pages of uploaded documents without storing them."""
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections.abc import AsyncIterable, AsyncIterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field, replace
-from typing import IO, Annotated, BinaryIO, Final
+from typing import IO, Annotated, BinaryIO, Final, TypeAliasType
 from uuid import UUID
 
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field, StrictBool, ValidationError, create_model
 from pydantic_core import ErrorDetails
-from typing_extensions import TypeAliasType
 
 from domain.errors import RequestRejected, StoreUnavailable
 from domain.job.documents import LONG_SHEET, NON_DOCUMENT, PageCount

@@ -1,7 +1,5 @@
 """``POST /v1/quote``: what documents would cost, and when they could start. Nothing is stored or billed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Predicts the saving that each document of a quote would report as a job."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from domain.job.submission import Submission

@@ -1,7 +1,5 @@
 """The assumed price of a credit, as responses state it."""
 
-from __future__ import annotations
-
 from typing import Literal, Self
 
 from pydantic import Field

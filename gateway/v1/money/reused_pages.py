@@ -1,7 +1,5 @@
 """Finds the pages of a quoted document that other jobs have already paid for."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """``GET /v1/usage``: settled usage as JSON or CSV."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """A usage report as CSV, for programs or for Excel."""
 
-from __future__ import annotations
-
 import csv
 import io
 from typing import Final

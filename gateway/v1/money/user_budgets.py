@@ -1,7 +1,5 @@
 """The response of ``GET /v1/budget`` for a user's token, which must not learn what other users spend."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from domain.money.amounts import to_usd

@@ -1,7 +1,5 @@
 """Streams an artifact as a response, in constant memory and without blocking the event loop."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack
 from typing import Final

@@ -1,7 +1,5 @@
 """``/v1/documents/{job_id}/artifacts``: the files of a result, such as images, the spreadsheet and the output PDF."""
 
-from __future__ import annotations
-
 import json
 from typing import Any, Self
 from uuid import UUID

@@ -1,7 +1,5 @@
 """Response headers that flag an incomplete result, also where the body is plain Markdown or text."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Final

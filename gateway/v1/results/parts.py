@@ -1,10 +1,9 @@
 """Reads the parts of a result, such as ``items``, from the provider's response, or rebuilds them from the pages."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cached_property
 from typing import Any, Final
 
 from domain.job.states import Provenance
@@ -23,15 +22,11 @@ class ResultParts:
 
     def __init__(self, store: Store, job: Job, archive: ResultArchive | None) -> None:
         self._store, self.job, self.archive = store, job, archive
-        self._pages: dict[str, Any] | None = None
 
-    @property
+    @cached_property
     def pages(self) -> dict[str, Any]:
         """The result in Parsegate's own form (`domain.result.stored`)."""
-        # Python 3.11's `cached_property` has one lock for all instances, which a slow store would hold.
-        if self._pages is None:
-            self._pages = read_pages(self._store, self.job)
-        return self._pages
+        return read_pages(self._store, self.job)
 
     def read_json(self, name: str) -> bytes | None:
         """Return a part as JSON, or None if the result has no such part. A stored part is never decoded."""

@@ -1,7 +1,5 @@
 """Response headers that say where a result came from."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

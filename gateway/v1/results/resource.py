@@ -1,7 +1,5 @@
 """``GET /v1/documents/{job_id}/result``: a parsed document as Markdown, text, pages, items, metadata or forms."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

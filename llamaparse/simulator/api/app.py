@@ -1,7 +1,5 @@
 """The simulator's ASGI application: routes, authentication and error responses."""
 
-from __future__ import annotations
-
 import logging
 import re
 import time

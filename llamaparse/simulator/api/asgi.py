@@ -1,7 +1,5 @@
 """The ASGI types that the simulator uses (https://asgi.readthedocs.io)."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``/_sim``: the simulator's control routes. They need no key and are exempt from faults."""
 
-from __future__ import annotations
-
 import falcon
 import falcon.asgi
 

@@ -1,7 +1,5 @@
 """``/_sim/download``: the object store behind presigned URLs. It needs no key."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator, Iterator

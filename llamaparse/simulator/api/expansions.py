@@ -1,7 +1,5 @@
 """The `expand` values of ``GET /api/v2/parse/{id}``: which are valid, and what each adds to the response."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Final
 

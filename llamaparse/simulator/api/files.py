@@ -1,7 +1,5 @@
 """``/api/v1/beta/files``: upload, list, query, get, delete, and a link to the content."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta

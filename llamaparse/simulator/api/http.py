@@ -1,13 +1,11 @@
 """Helpers shared by the resources: request parsing, JSON responses and pagination."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
-from typing import Final, NoReturn, TypeVar
+from typing import Final, NoReturn
 
 import falcon
 import falcon.asgi
@@ -16,7 +14,6 @@ from pydantic import TypeAdapter, ValidationError
 from llamaparse.simulator.errors import ApiError, validation_error
 from llamaparse.simulator.simulator import Simulator
 
-T = TypeVar("T")
 MAX_JSON_BYTES: Final = 1024 * 1024
 
 
@@ -67,7 +64,7 @@ def _reject_constant(name: str) -> NoReturn:
     raise ValueError(f"{name} is not JSON")
 
 
-def validate(check: Callable[[], T], *location: str) -> T:
+def validate[T](check: Callable[[], T], *location: str) -> T:
     """Return the result of `check`.
 
     Raises:
@@ -99,7 +96,7 @@ def datetime_param(req: falcon.asgi.Request, name: str) -> datetime | None:
     return parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)
 
 
-def paginate_rows(
+def paginate_rows[T](
     rows: Sequence[T],
     view: Callable[[T], object],
     sequence: Callable[[T], int],

@@ -1,7 +1,5 @@
 """ASGI middleware that marks every response as the simulator's, so that no result passes for the provider's."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from llamaparse.simulator.api.asgi import AsgiApp, Message, Receive, Scope, Send

@@ -1,7 +1,5 @@
 """ASGI middleware that injects network faults: resets, proxy errors and slow, truncated or lost responses."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

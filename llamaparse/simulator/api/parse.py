@@ -1,7 +1,5 @@
 """``/api/v2/parse``: create, list, get, cancel, delete and the versions."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Mapping

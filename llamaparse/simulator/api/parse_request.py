@@ -4,8 +4,6 @@ The shape is `llama_cloud.types.ParsingCreateParams` of SDK 2.21.0. The provider
 pydantic here produces the same errors (`loc`, `msg`, `type`).
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

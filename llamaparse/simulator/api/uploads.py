@@ -1,7 +1,5 @@
 """Multipart bodies, spooled to disk while they arrive."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

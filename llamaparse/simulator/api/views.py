@@ -1,7 +1,5 @@
 """Job and file responses in the shapes of SDK 2.21.0 (`parsing_get_response`, `file_*_response`)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import PurePosixPath
 

@@ -4,8 +4,6 @@ The type is detected from the content, and from the name only for plain text, be
 at the provider, only PDFs and images can do without a known extension.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import closing

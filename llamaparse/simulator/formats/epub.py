@@ -1,7 +1,5 @@
 """EPUB: the chapters of the spine, each beginning on a new page. Source: W3C EPUB 3.3."""
 
-from __future__ import annotations
-
 import posixpath
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Read the text-based formats: plain text, Markdown, HTML, RTF and CSV."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re
@@ -43,7 +41,7 @@ def rtf_pages(source: str) -> list[Page]:
     """Paginate RTF. Raises `UnreadableDocument` if it is malformed."""
     try:
         marked = re.sub(r"(?<!\\)\\page(?![a-z]) ?", r"\\par \\'0c\\par ", source)
-        text = rtf_to_text(marked, errors="replace")  # type: ignore[no-untyped-call]
+        text = rtf_to_text(marked, errors="replace")
     except (ValueError, LookupError, TypeError, OverflowError) as error:
         raise UnreadableDocument("UNSUPPORTED_FILE_TYPE") from error
     text = text.encode("utf-16", "surrogatepass").decode("utf-16", "replace")  # RTF writes surrogate pairs

@@ -3,8 +3,6 @@
 The local parser supplies the text. The pages are laid out here, independently of Parsegate's page estimates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -98,7 +96,7 @@ def _blocks(converted: anydoc.Block) -> Iterator[Block]:
     if MARKER in rendered.text:
         yield from _split_at_breaks(rendered.text, heading_level=converted.level or 0)
     elif converted.kind == "list" and rendered.text.count("\n") == rendered.markdown.count("\n"):
-        yield from map(Block, rendered.text.split("\n"), rendered.markdown.split("\n"))
+        yield from map(Block, rendered.text.split("\n"), rendered.markdown.split("\n"), strict=False)
     elif rendered.text:
         yield Block(rendered.text, rendered.markdown)
 

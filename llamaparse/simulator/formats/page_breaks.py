@@ -3,8 +3,6 @@
 Sources: ECMA-376 (Office Open XML), part 1, and OASIS OpenDocument 1.3, part 3.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement

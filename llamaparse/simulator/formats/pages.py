@@ -1,7 +1,5 @@
 """Pages of text and Markdown, and pagination for formats that have no pages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

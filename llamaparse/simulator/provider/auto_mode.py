@@ -5,8 +5,6 @@ the simulator has no layout, images or OCR. Regular expressions are unsupported 
 the interpreter indefinitely.
 """
 
-from __future__ import annotations
-
 import fnmatch
 from collections.abc import Callable, Mapping
 from typing import Final

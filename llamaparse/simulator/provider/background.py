@@ -1,7 +1,5 @@
 """Background tasks that outlive the request that started them."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Coroutine

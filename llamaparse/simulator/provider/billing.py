@@ -1,7 +1,5 @@
 """Price a parsed document page by page."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The file store. Uploads are spooled to temporary files as they arrive and never held in memory."""
 
-from __future__ import annotations
-
 import hashlib
 import mimetypes
 import shutil

@@ -1,7 +1,5 @@
 """A simulated parse job: its state, bill and faults."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

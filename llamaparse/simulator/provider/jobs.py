@@ -1,7 +1,5 @@
 """The job store and the job lifecycle: PENDING, RUNNING, then COMPLETED, FAILED or CANCELLED."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random

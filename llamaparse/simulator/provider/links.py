@@ -1,7 +1,5 @@
 """Presigned URLs, which work without a key until they expire."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import secrets

@@ -4,8 +4,6 @@ Prices come from the provider's price page, and versions from `llama_cloud.types
 2.21.0. They are deliberately not shared with the gateway, so that tests can catch a wrong price there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import date
 from typing import Final, Literal

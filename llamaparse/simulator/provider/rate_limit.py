@@ -1,7 +1,5 @@
 """The provider's rate limits. Its algorithm is not published, so the simulator has the three usual ones."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Final, Protocol

@@ -3,8 +3,6 @@
 Follows the provider's webhook page and SDK 2.21.0 (`parsing_create_params.WebhookConfiguration`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import hmac
@@ -150,7 +148,7 @@ class WebhookSender:
         try:
             async with self._senders, asyncio.timeout(self._settings.webhook_timeout_s):
                 response = await self._client.post(url, headers=headers, content=body)
-        except (httpx.HTTPError, httpx.InvalidURL, UnicodeError, TimeoutError):
+        except httpx.HTTPError, httpx.InvalidURL, UnicodeError, TimeoutError:
             return False
         return response.is_success
 

@@ -1,7 +1,5 @@
 """The content of a download link."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final

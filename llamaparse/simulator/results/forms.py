@@ -1,7 +1,5 @@
 """Forms, in the shapes of the SDK's `form*.py`. A line ``Label: value`` is a text field, ``[x] Label`` a checkbox."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

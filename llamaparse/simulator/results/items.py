@@ -3,8 +3,6 @@
 The boxes are synthetic: lines of equal height are stacked inside the page's margins.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass

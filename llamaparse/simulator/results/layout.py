@@ -1,7 +1,5 @@
 """Splits a page's Markdown into typed elements, and writes tables in each of the provider's styles."""
 
-from __future__ import annotations
-
 import csv
 import html
 import io
@@ -92,7 +90,7 @@ def _padded_table(rows: Rows) -> str:
     for row in escaped:
         for column, cell in enumerate(row):
             widths[column] = min(MAX_PADDING, max(widths[column], len(cell)))
-    head, *body = ("| " + " | ".join(map(str.ljust, row, widths)) + " |" for row in escaped)
+    head, *body = ("| " + " | ".join(map(str.ljust, row, widths, strict=False)) + " |" for row in escaped)
     return "\n".join([head, "|" + "|".join("-" * (width + 2) for width in widths[: len(rows[0])]) + "|", *body])
 
 

@@ -3,8 +3,6 @@
 Outputs depend only on the document's content and the options, never on ids, names or the time.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re

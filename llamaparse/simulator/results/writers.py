@@ -1,7 +1,5 @@
 """Small, valid PNG, XLSX and PDF files. They hold no timestamps, so equal input gives equal bytes."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import re

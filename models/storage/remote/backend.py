@@ -1,7 +1,5 @@
 """What Parsegate needs from an object store, and its implementation for any fsspec file system."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The files of a store that is not on a local disk. Staged files are anonymous temporary files of this process."""
 
-from __future__ import annotations
-
 import io
 import os
 import shutil
@@ -12,7 +10,7 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import IO, Final, TypeVar
+from typing import IO, Final
 from uuid import uuid4
 
 import structlog
@@ -25,7 +23,6 @@ from models.storage.remote.watchdog import Watchdog, in_thread
 
 BUFFER_BYTES: Final = 256 * 1024
 
-T = TypeVar("T")
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
@@ -113,7 +110,7 @@ class RemoteFiles:
     def open_ranged(self, path: str) -> IO[bytes]:
         return io.BufferedReader(RangedFile(self._backend, path, partial(self._read, path)), BUFFER_BYTES)
 
-    def stream(self, path: str) -> Generator[bytes, None, None]:
+    def stream(self, path: str) -> Generator[bytes]:
         """A file's bytes in chunks, with one request."""
         body = self._read(path, lambda: self._backend.get(path).body)
         try:
@@ -154,7 +151,7 @@ class RemoteFiles:
         with store_errors("cleaned up", is_local=False):
             return self._watchdog.run(partial(self._backend.abort_uploads, folder, before, now), None)
 
-    def _read(self, path: str, request: Callable[[], T], size: int = 0) -> T:
+    def _read[T](self, path: str, request: Callable[[], T], size: int = 0) -> T:
         with store_errors("read", is_local=False), must_exist(path):
             return self._watchdog.run(request, size)
 

@@ -1,7 +1,5 @@
 """Lets a thread pool know when one of its threads waits for an object store."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext

@@ -1,7 +1,5 @@
 """Reads parts of an object without downloading all of it."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable
 from contextlib import closing

@@ -3,8 +3,6 @@
 Requests are made with botocore rather than s3fs, which adds listings and bucket requests to most operations.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import os

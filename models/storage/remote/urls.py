@@ -1,7 +1,5 @@
 """Chooses the backend for a store's URL."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

@@ -4,14 +4,12 @@ A request runs in a thread of its own. Whenever the store has been silent for a 
 answers. The caller waits for as long as the probes succeed, and the request is not far too slow for its size.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future, wait
-from typing import Final, TypeVar
+from typing import Final
 
 from models.storage.remote.network_wait import network_wait
 
@@ -19,8 +17,6 @@ SILENCE_S: Final = 1.0
 MIN_BYTES_PER_S: Final = 10 * 1024
 UPLOAD_GRACE_S: Final = 20.0
 """Added to an upload's time at that rate. After its start, SeaweedFS holds all but empty writes for up to 15 s."""
-
-T = TypeVar("T")
 
 
 class Watchdog:
@@ -35,7 +31,7 @@ class Watchdog:
         self._is_reachable = False
         """False at first and after a failed probe."""
 
-    def run(self, request: Callable[[], T], size: int | None = 0) -> T:
+    def run[T](self, request: Callable[[], T], size: int | None = 0) -> T:
         """Return the result of `request`, which may continue after an error.
 
         Args:
@@ -53,7 +49,7 @@ class Watchdog:
         with network_wait():
             self._check(self._reads)
 
-    def _run(self, request: Callable[[], T], probe: _Probe, limit_s: float, progress: Callable[[], int]) -> T:
+    def _run[T](self, request: Callable[[], T], probe: _Probe, limit_s: float, progress: Callable[[], int]) -> T:
         with network_wait():
             # Some stores create a missing bucket on the first write, and a hung one may apply a write much later.
             if not self._is_reachable:
@@ -100,7 +96,7 @@ class _Probe:
         self.answered_at = time.monotonic()
 
 
-def in_thread(function: Callable[[], T]) -> Future[T]:
+def in_thread[T](function: Callable[[], T]) -> Future[T]:
     """Start a daemon thread: an executor's threads would keep the process from exiting while the store hangs."""
     future = Future[T]()
 

@@ -1,7 +1,5 @@
 """``parsegate db accept-store``: make the configured store the installation's, after its own was lost."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import click

@@ -1,7 +1,5 @@
 """``parsegate submit`` and ``parsegate mode``."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack

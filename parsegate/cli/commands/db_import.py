@@ -1,7 +1,5 @@
 """The dialogue of ``parsegate db import``: its preview, question, progress and summary."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

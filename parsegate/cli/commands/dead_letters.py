@@ -1,7 +1,5 @@
 """``parsegate dead-letters``: inspect, replay and drop dead letters."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 from urllib.parse import quote

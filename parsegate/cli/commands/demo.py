@@ -1,7 +1,5 @@
 """``parsegate demo``: parse the bundled samples end to end against the simulator."""
 
-from __future__ import annotations
-
 import logging
 import sys
 import tempfile

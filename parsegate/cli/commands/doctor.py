@@ -1,7 +1,5 @@
 """``parsegate doctor``: check an installation and report its problems."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING
 

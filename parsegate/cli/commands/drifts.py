@@ -1,7 +1,5 @@
 """``parsegate drifts``: list and explain billing discrepancies."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from decimal import Decimal
 from typing import Any

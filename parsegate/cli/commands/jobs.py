@@ -1,7 +1,5 @@
 """``parsegate jobs``: list, inspect, cancel, retry, delete and re-parse jobs."""
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Iterator, Mapping, Sequence

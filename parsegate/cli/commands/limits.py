@@ -1,7 +1,5 @@
 """``parsegate limits``: show and set the rate limits for provider calls."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 

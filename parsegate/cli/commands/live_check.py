@@ -1,7 +1,5 @@
 """``parsegate live-check``: test the real provider before going live."""
 
-from __future__ import annotations
-
 import logging
 import platform
 from contextlib import ExitStack, closing

@@ -1,7 +1,5 @@
 """``parsegate local``: the places that the tag `local-only` has made."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence

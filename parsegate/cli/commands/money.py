@@ -1,7 +1,5 @@
 """``parsegate quote`` and ``parsegate usage``."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """``parsegate token`` and ``parsegate db``, which use the database directly."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from datetime import datetime

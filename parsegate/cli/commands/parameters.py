@@ -1,7 +1,5 @@
 """Click parameter types and the confirmation prompt."""
 
-from __future__ import annotations
-
 import re
 import stat
 import sys

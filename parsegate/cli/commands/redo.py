@@ -1,7 +1,5 @@
 """``parsegate jobs redo``: replace local results with those of LlamaParse."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 

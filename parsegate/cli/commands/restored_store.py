@@ -1,7 +1,5 @@
 """``parsegate db restored --store-only``: remove the files of deleted documents that a backup has brought back."""
 
-from __future__ import annotations
-
 import click
 
 from domain.errors import BadSetting

@@ -1,7 +1,5 @@
 """``parsegate result``: print a job's result, and list or save its files."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """``parsegate jobs retry``: retry jobs by id, or every job in a state."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

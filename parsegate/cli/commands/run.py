@@ -1,7 +1,5 @@
 """The long-running commands."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """``parsegate secrets``: show signing secrets and rotate the secret key."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from secrets import token_hex

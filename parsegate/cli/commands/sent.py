@@ -1,7 +1,5 @@
 """``parsegate sent``: list the files that were uploaded to the provider."""
 
-from __future__ import annotations
-
 import csv
 import io
 import os
@@ -95,7 +93,7 @@ def _print_table(files: Sequence[SentFile]) -> None:
     lines = [list(rows[0]), *(list(row.values()) for row in rows)]
     widths = [max(map(cell_len, column)) for column in zip(*lines, strict=True)]
     for *cells, filename in lines:
-        click.echo("  ".join([*map(set_cell_size, cells, widths), filename]))
+        click.echo("  ".join([*map(set_cell_size, cells, widths, strict=False), filename]))
 
 
 def _cells(file: SentFile, *, is_short: bool) -> dict[str, str]:

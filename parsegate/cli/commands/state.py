@@ -1,7 +1,5 @@
 """Chooses between the live data and the trial's, for commands that do not go through the API."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Shows the progress of a long step of ``parsegate db``, in a terminal or a log."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """``parsegate storage``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

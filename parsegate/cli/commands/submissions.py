@@ -1,7 +1,5 @@
 """Decides what ``parsegate submit`` says about each of its files, so that none that was kept local is uploaded."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence

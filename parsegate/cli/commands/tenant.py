@@ -1,7 +1,5 @@
 """``parsegate tenant``."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping
 from typing import Any, Final

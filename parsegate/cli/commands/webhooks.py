@@ -1,7 +1,5 @@
 """``parsegate webhooks``: inspect outgoing callbacks and rejected incoming webhooks."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The ``parsegate compare`` command."""
 
-from __future__ import annotations
-
 import contextlib
 import tempfile
 from collections import Counter

@@ -1,7 +1,5 @@
 """Finds where two results of a page differ in their words, numbers, punctuation or order."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Writes the report: one HTML page that loads nothing, and in which all text from documents is escaped."""
 
-from __future__ import annotations
-
 import base64
 import os
 from collections import Counter
@@ -73,7 +71,7 @@ def compare_page(parsers: ParserPool, sampled: SampledPage, provider: ProviderPa
     local_markdown = sampled.local.markdown or text_as_markdown(sampled.local.text)
     try:
         rendered = parsers.render_markdown([(local_markdown, False), (provider.markdown, sampled.is_sheet)], {})
-    except (DocumentRefused, ParserInternalError):
+    except DocumentRefused, ParserInternalError:
         rendered = []
     if not rendered or any(is_shortened for _, is_shortened in rendered):
         return ComparedPage(sampled, provider.markdown, image, provider.problem or TOO_LARGE)

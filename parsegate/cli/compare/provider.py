@@ -4,8 +4,6 @@ Each page has a job of its own, whose idempotency key comes from the file's cont
 run pays for a page again, whichever other pages it samples.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Mapping, Sequence

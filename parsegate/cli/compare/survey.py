@@ -1,7 +1,5 @@
 """Finds the pages that routing would keep local, and draws a sample of them."""
 
-from __future__ import annotations
-
 import hashlib
 import heapq
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Splits a rendered result into the words, numbers and signs that a reader sees, without its Markdown style."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from dataclasses import dataclass

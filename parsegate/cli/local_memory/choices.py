@@ -15,8 +15,6 @@ paid result nor a later end. A path passes its choice to each new content, until
 4. That content was bought in another way, such as a redo.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import time

@@ -1,7 +1,5 @@
 """A command's files, as the choices and the places know them."""
 
-from __future__ import annotations
-
 import os
 from functools import cache
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """The home directory's log, through which a user's data directories and output folders know of each other's files."""
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -82,6 +80,6 @@ class HomeLog(LocalLog):
             with closing(sqlite3.connect(self._path, timeout=LOCK_TIMEOUT_S, isolation_level=None)) as database:
                 database.executescript(_SCHEMA)
                 database.execute(statement, values)
-        except (OSError, sqlite3.Error):
+        except OSError, sqlite3.Error:
             self.has_failed_to_write = True
         return []

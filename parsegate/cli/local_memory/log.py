@@ -1,7 +1,5 @@
 """The tables of choices and places, which the home directory and an output folder's record have alike."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Collection, Iterable, Mapping

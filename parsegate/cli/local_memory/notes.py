@@ -1,7 +1,5 @@
 """Tells the user what a command has made local, how far that reaches, and how to end it."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Collection, Iterator, Sequence

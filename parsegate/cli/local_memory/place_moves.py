@@ -1,7 +1,5 @@
 """Finds the folder that a tagged one has become, after it was renamed or its drive was mounted elsewhere."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Collection, Container

@@ -1,7 +1,5 @@
 """Owns the places of the tag `local-only`: whatever is at or below one gets the tag, for any server and token."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections import defaultdict

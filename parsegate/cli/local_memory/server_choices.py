@@ -1,7 +1,5 @@
 """The requests with which a command asks a server about tags and choices, and records or ends choices there."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime
 from typing import Any, Final

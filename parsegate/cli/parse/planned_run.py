@@ -1,7 +1,5 @@
 """Gives ``parse`` and ``compare`` their server, on which a command spends only on its plan."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Estimates what routing would save on each tier, for ``quote`` without a server and for ``parse --dry-run``."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Counts the pages of files, and sets aside copies and the files that LlamaParse would not parse."""
 
-from __future__ import annotations
-
 import hashlib
 import math
 import os

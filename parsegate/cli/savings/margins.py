@@ -1,7 +1,5 @@
 """The margins of error of figures that come from a sample of files, of pages, or of both. All are at 95% confidence."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

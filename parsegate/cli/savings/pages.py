@@ -1,7 +1,5 @@
 """Finds out where routing would parse the pages of counted files: by classifying all of them, or a random sample."""
 
-from __future__ import annotations
-
 import bisect
 import itertools
 import random

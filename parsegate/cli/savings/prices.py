@@ -1,7 +1,5 @@
 """Prices counted files with and without routing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from decimal import Decimal

@@ -1,14 +1,12 @@
 """Reads several documents at once in the local parser's sandbox, within a time limit, and shows the progress."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 from rich.console import Console
@@ -21,9 +19,6 @@ MAX_READERS: Final = 4
 """Each is a process that may keep 400 MB of memory."""
 LOG_INTERVAL_S: Final = 5.0
 """Without a terminal, progress is a line of text. Quick work then prints none."""
-
-_Item = TypeVar("_Item")
-_Result = TypeVar("_Result")
 
 
 class _Stopped(Exception):
@@ -46,15 +41,15 @@ class Readers:
         self._deadline = math.inf
         self.parsers = ParserPool(max_children=self._count, max_cores=self._count)
 
-    def run(
+    def run[Item, Result](
         self,
         activity: str,
-        work: Callable[[_Item], _Result],
-        items: Sequence[_Item],
+        work: Callable[[Item], Result],
+        items: Sequence[Item],
         *,
-        size: Callable[[_Item], int] = lambda item: 1,
+        size: Callable[[Item], int] = lambda item: 1,
         limit_s: float = math.inf,
-    ) -> Iterator[tuple[_Item, _Result]]:
+    ) -> Iterator[tuple[Item, Result]]:
         """Start `work` on each item in order, until `limit_s` has passed. Yield each item that ends, with its result.
 
         Args:
@@ -62,7 +57,7 @@ class Readers:
         """
         self._deadline = time.monotonic() + limit_s
         waiting = itertools.takewhile(lambda _: time.monotonic() < self._deadline, items)
-        running: dict[Future[_Result], _Item] = {}
+        running: dict[Future[Result], Item] = {}
         with self.progress(activity, sum(map(size, items))) as advance:
             while True:
                 for item in itertools.islice(waiting, self._count - len(running)):

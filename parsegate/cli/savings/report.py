@@ -1,7 +1,5 @@
 """Shows an `Estimate` to a person, or as JSON."""
 
-from __future__ import annotations
-
 import math
 import shlex
 import shutil

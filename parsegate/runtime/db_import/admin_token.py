@@ -3,8 +3,6 @@
 With any other, the commands are refused, and the next `up` takes the original token for lost and revokes it.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 

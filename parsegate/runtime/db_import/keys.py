@@ -1,7 +1,5 @@
 """Makes sure that the new installation has the old one's secret key."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Lists the old data that the new installation does not use, and that its deletions do not reach."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from domain.config.trial_locations import TRIAL_FOLDER

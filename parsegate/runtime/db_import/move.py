@@ -4,8 +4,6 @@ The source can start until it is marked, and the target has no data until it com
 between the two leaves neither able to start. The claim then lets the same command finish, in this target only.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, suppress

@@ -1,7 +1,5 @@
 """Checks the source and the target of an import, and says what it would move. It changes neither."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

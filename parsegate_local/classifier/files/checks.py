@@ -1,7 +1,5 @@
 """The checks that all file types share."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Collection, Iterable, Mapping, Sequence

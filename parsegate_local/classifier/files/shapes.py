@@ -1,7 +1,5 @@
 """Judges a DrawingML shape, which Word and PowerPoint share."""
 
-from __future__ import annotations
-
 from typing import Final
 from xml.etree.ElementTree import Element
 

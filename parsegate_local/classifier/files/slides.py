@@ -1,7 +1,5 @@
 """Read a presentation if everything on its slides is understood."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Read plain text, Markdown or CSV if it can be read in only one way."""
 
-from __future__ import annotations
-
 import re
 from typing import BinaryIO, Final
 

@@ -1,7 +1,5 @@
 """Classify a file that is not a PDF. It stays local as a whole or not at all, because its pages are not fixed."""
 
-from __future__ import annotations
-
 import re
 from typing import BinaryIO, Final
 

@@ -1,7 +1,5 @@
 """Read a web page if everything in it is understood."""
 
-from __future__ import annotations
-
 import re
 from typing import BinaryIO, Final
 

@@ -1,7 +1,5 @@
 """Read a Word document if everything in it is understood."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 from xml.etree.ElementTree import Element

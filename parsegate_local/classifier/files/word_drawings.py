@@ -1,7 +1,5 @@
 """Tell the drawings of a Word document that carry content from rules, panels, text boxes and a running logo."""
 
-from __future__ import annotations
-
 from typing import Final
 from xml.etree.ElementTree import Element
 

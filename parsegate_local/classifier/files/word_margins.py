@@ -1,7 +1,5 @@
 """Judges the headers and footers of a Word document, which the reader puts on the first and the last page."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from xml.etree.ElementTree import Element
 

@@ -1,7 +1,5 @@
 """Read an Excel workbook if everything on its sheets is understood."""
 
-from __future__ import annotations
-
 import io
 import re
 from bisect import bisect_left, bisect_right

@@ -1,7 +1,5 @@
 """Writes a compound file (Microsoft's [MS-CFB]) for anydoc. olefile cannot change the size of a stream."""
 
-from __future__ import annotations
-
 import math
 import struct
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 The layouts follow [MS-XLS] and [MS-XLSB]. Records are only overwritten, so that none moves.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

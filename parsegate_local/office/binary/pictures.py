@@ -1,7 +1,5 @@
 """Finds the large pictures of DOC and PPT files. The layouts follow Microsoft's [MS-DOC], [MS-PPT] and [MS-ODRAW]."""
 
-from __future__ import annotations
-
 import io
 import re
 import struct

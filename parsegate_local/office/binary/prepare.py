@@ -1,7 +1,5 @@
 """Prepares a DOC, PPT or XLS file for anydoc, and notes what its result will lack."""
 
-from __future__ import annotations
-
 import io
 from contextlib import suppress
 from typing import Final

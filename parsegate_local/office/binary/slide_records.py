@@ -1,7 +1,5 @@
 """Finds and replaces the records of a PowerPoint 97-2003 file. The layout follows Microsoft's [MS-PPT]."""
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect_left
 from collections.abc import Collection, Iterator, Mapping

@@ -3,8 +3,6 @@
 Records are searched for by their headers, because walking through all of them takes longer than reading the file.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 import zlib

@@ -1,7 +1,5 @@
 """Detects what anydoc misses in a Word 97-2003 file. The layout follows Microsoft's [MS-DOC]."""
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Finds the headers and footers that a Word 97-2003 file shows. The layout follows Microsoft's [MS-DOC]."""
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Reads a Word 97-2003 file with its headers and footers, which anydoc leaves out."""
 
-from __future__ import annotations
-
 import io
 import struct
 from typing import Final
@@ -25,7 +23,7 @@ def read_doc(data: bytes) -> ParsedPage:
     body = to_document(prepare_old_format(data, "doc"), "doc")
     try:
         headers, footers = _read_margins(data)
-    except (ConvertError, OSError, LookupError, ValueError, struct.error):
+    except ConvertError, OSError, LookupError, ValueError, struct.error:
         note_caveat(Caveat.UNREAD_PART, "Any headers and footers were left out, because they could not be read.")
         headers, footers = [], []
     return render_page(1, [*headers, *body.blocks, *footers], body.notes)

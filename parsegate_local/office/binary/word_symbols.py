@@ -1,7 +1,5 @@
 """Decodes the symbol fonts and inserted symbols of a Word 97-2003 file. The layout follows Microsoft's [MS-DOC]."""
 
-from __future__ import annotations
-
 import re
 import struct
 from bisect import bisect_right

@@ -1,7 +1,5 @@
 """Finds and replaces the text of a Word 97-2003 file by its piece table (``Clx`` in Microsoft's [MS-DOC])."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, pairwise

@@ -1,7 +1,5 @@
 """Detects what anydoc misses in XLS and XLSB files. The layouts follow Microsoft's [MS-XLS] and [MS-XLSB]."""
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Iterator

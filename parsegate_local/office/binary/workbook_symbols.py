@@ -1,7 +1,5 @@
 """Decodes the cells of an XLS file that have a symbol font. The layout follows Microsoft's [MS-XLS]."""
 
-from __future__ import annotations
-
 import io
 import struct
 from collections.abc import Iterator

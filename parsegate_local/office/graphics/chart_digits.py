@@ -1,7 +1,5 @@
 """Changes a number format so that it neither rounds a chart's value away nor scales it without saying so."""
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Shows a chart's numbers in the format of their cells, their labels or their axis."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 from xml.etree.ElementTree import Element

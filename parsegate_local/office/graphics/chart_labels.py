@@ -1,7 +1,5 @@
 """Reads what a chart prints beside its points: a value in another format, a slice's share, or the author's text."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 from xml.etree.ElementTree import Element
 

@@ -1,7 +1,5 @@
 """Reads the copy of its cells that a chart stores. Empty cells are not stored, so each point has an index."""
 
-from __future__ import annotations
-
 import math
 from typing import Final, NamedTuple
 from xml.etree.ElementTree import Element

@@ -1,7 +1,5 @@
 """Reads the series of a chart, from the classic format and from that of the types that Office 2016 added."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Arranges a chart's series in tables, with a row for each category and a column for each series."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from parsegate_local.office.graphics.chart_formats import PointTexts, category_formats

@@ -1,7 +1,5 @@
 """Chooses the format of each value: that of its label, its cell or its axis, unless it would change the value."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import replace

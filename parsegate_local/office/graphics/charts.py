@@ -1,7 +1,5 @@
 """Reads a chart as its title, the titles of its value axes, its tables, and the text boxes that are drawn on it."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Final
 from xml.etree.ElementTree import Element

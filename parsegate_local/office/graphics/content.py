@@ -1,7 +1,5 @@
 """What a chart or diagram becomes, and how much of that one document may have."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

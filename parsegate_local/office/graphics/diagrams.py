@@ -1,7 +1,5 @@
 """Reads SmartArt as a nested list. Its points are stored in any order, and only their connections give the outline."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from xml.etree.ElementTree import Element

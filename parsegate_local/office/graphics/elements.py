@@ -1,7 +1,5 @@
 """Reads the elements of charts and diagrams, of which nearly all are optional."""
 
-from __future__ import annotations
-
 from xml.etree.ElementTree import Element
 
 from parsegate_local.office.package import child, local_name

@@ -1,7 +1,5 @@
 """Replaces each chart and diagram of a Word document with a text box that holds its content."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator

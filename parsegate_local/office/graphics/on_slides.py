@@ -1,7 +1,5 @@
 """Replaces each chart and diagram of a slide with a group of text boxes and tables."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from typing import Final
 from xml.etree.ElementTree import Element

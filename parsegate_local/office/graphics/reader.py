@@ -1,7 +1,5 @@
 """Finds the charts and diagrams that a slide or a Word document refers to, and reads their parts."""
 
-from __future__ import annotations
-
 from typing import Final
 from xml.etree.ElementTree import Element
 from xml.parsers.expat import ExpatError

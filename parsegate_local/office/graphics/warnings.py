@@ -1,7 +1,5 @@
 """The warnings about charts and diagrams."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from parsegate_local.caveats import Caveat, note_caveat

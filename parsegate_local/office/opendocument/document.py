@@ -1,7 +1,5 @@
 """Read OpenDocument text with its headers and footers, and presentations slide by slide."""
 
-from __future__ import annotations
-
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement
 

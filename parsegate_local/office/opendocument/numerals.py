@@ -1,7 +1,5 @@
 """Keeps the numerals of an OpenDocument text's lists and headings, which anydoc writes as 1, 2, 3."""
 
-from __future__ import annotations
-
 from typing import Final
 from xml.etree.ElementTree import Element
 

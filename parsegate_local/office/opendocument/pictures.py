@@ -1,7 +1,5 @@
 """Measures the pictures and slides of an OpenDocument file, in square points."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from xml.etree.ElementTree import Element
 

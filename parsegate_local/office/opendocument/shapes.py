@@ -1,7 +1,5 @@
 """Rewrites the shapes of an OpenDocument file whose text anydoc would skip, and notes those that stay unread."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Gives a minus to the negative numbers of a spreadsheet whose only sign is a colour. A cell stores its shown text."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 from xml.etree.ElementTree import Element

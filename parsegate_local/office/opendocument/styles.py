@@ -1,7 +1,5 @@
 """Applies what anydoc ignores in OpenDocument: symbol fonts, red numbers, and raised, struck-out and hidden text."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Rewrites RTF for anydoc, which ignores symbol fonts, old text boxes, and raised, lowered, hidden and deleted text."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds the symbol fonts of an RTF document, and decodes the text in them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

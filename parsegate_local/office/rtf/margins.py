@@ -1,7 +1,5 @@
 """Turns the headers and footers of an RTF document, which anydoc leaves out, into documents of their own."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the large pictures of an RTF document."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Read an RTF document with its headers and footers."""
 
-from __future__ import annotations
-
 from anydoc import Block, ConvertError, Document, to_document
 
 from domain.job.documents import ParsedPage

@@ -1,7 +1,5 @@
 """Warns of the formats that make a cell say something else in Excel than in the result."""
 
-from __future__ import annotations
-
 from xml.etree.ElementTree import Element
 
 from parsegate_local.caveats import Caveat, note_caveat

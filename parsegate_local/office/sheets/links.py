@@ -1,7 +1,5 @@
 """Warns if a workbook links to addresses that its result lacks. A cell holds only the label of its link."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Final

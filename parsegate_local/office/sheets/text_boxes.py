@@ -1,7 +1,5 @@
 """Reads the text boxes and shapes that are drawn on a sheet of an XLSX or XLSB file."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

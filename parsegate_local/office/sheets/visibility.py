@@ -1,7 +1,5 @@
 """Finds the cells of an XLSX file that nobody sees: text in the colour of its cell, and text under a filled shape."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import cache

@@ -4,8 +4,6 @@ The cells are streamed here, and anydoc only formats their numbers. Its own read
 without a result, and refuses sheets of more than about 600,000 cells.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence

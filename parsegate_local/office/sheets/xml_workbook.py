@@ -1,7 +1,5 @@
 """Read an XML Spreadsheet 2003 (SpreadsheetML), which many programs export under the name .xls."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Where the shapes of a slide are, and what they inherit from its layout and its master."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import combinations
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds text that a slide shows but does not hold in its own shapes, so that the result can warn of it."""
 
-from __future__ import annotations
-
 from typing import Final
 from xml.etree.ElementTree import Element
 

@@ -1,7 +1,5 @@
 """Finds the slides with large pictures."""
 
-from __future__ import annotations
-
 from xml.etree.ElementTree import Element
 from xml.parsers.expat import ExpatError
 

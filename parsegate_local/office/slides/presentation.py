@@ -3,8 +3,6 @@
 Anydoc joins all slides, so a separator slide is inserted after each one, and the result is split there.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 from xml.etree.ElementTree import Element

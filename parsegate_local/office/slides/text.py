@@ -1,7 +1,5 @@
 """Writes into a slide's paragraphs what anydoc would miss: the signs of symbol fonts, ticks and list numbers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement

@@ -1,7 +1,5 @@
 """Removes the text of a slide that nobody sees: that under a filled shape, and that in the colour behind it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import replace

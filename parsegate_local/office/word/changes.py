@@ -1,7 +1,5 @@
 """Accepts the tracked deletions of a Word document, and joins the paragraphs that Word shows as one."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Final
 from xml.etree.ElementTree import Element

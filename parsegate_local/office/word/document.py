@@ -1,7 +1,5 @@
 """Read a Word document, including the content that anydoc skips: headers, footers and some form fields."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple

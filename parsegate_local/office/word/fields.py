@@ -1,7 +1,5 @@
 """Finds the fields of a Word document, such as a page number or a cross-reference."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from xml.etree.ElementTree import Element

@@ -1,7 +1,5 @@
 """Finds the headers and footers that a Word document shows. Word keeps the text of the others in the file."""
 
-from __future__ import annotations
-
 import math
 from typing import Final
 from xml.etree.ElementTree import Element

@@ -1,7 +1,5 @@
 """Tells the words of a heading from other text that authors make large or bold."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

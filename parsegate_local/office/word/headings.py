@@ -3,8 +3,6 @@
 Each gets an outline level, from which anydoc makes a heading.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from typing import Final

@@ -1,7 +1,5 @@
 """Corrects anydoc's count of Word lists that share a definition. Word counts them together, and anydoc each alone."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from typing import Final

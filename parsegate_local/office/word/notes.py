@@ -1,7 +1,5 @@
 """Finds the numbers that Word prints for footnotes and endnotes. Other notes cite them, as in "See note 2"."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -3,8 +3,6 @@
 The file stores no clause number, only the rules for counting, so a wrong one would look like any other.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 from xml.etree.ElementTree import Element

@@ -1,7 +1,5 @@
 """Finds what the result of a Word document will lack or misplace, so that it can warn of it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

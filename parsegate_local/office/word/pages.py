@@ -4,8 +4,6 @@ Word writes a `lastRenderedPageBreak` wherever a page began. Other programs do n
 inserted divide their files. Each break becomes a noncharacter in the text, at which the rendered document is cut.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from itertools import pairwise

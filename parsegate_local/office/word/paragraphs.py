@@ -1,7 +1,5 @@
 """Reads the text of a Word document's paragraphs, with its size and weight."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

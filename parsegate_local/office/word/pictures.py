@@ -1,7 +1,5 @@
 """Finds the large pictures of a Word document."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator

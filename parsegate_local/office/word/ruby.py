@@ -1,7 +1,5 @@
 """Keeps the words of ruby that Word stores as an equation field. Such a field has no result, so anydoc drops it."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Applies the character formatting of a Word document that anydoc ignores: symbol fonts, raised and hidden text."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Resolves the styles of a Word document, which inherit their properties from each other."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 from xml.etree.ElementTree import Element

@@ -1,7 +1,5 @@
 """Writes ≥, ≤ and ± where a Word document underlines >, < and +."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from html import unescape

@@ -1,7 +1,5 @@
 """Compare a signed file with the PDF in it. The headers of its pieces may lie where they do no harm, as in a logo."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import BinaryIO, Final
 

@@ -3,8 +3,6 @@
 PDFium skips the envelope's start, but takes the header of each further piece for a part of the PDF.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import islice

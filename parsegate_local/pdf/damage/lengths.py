@@ -1,7 +1,5 @@
 """Look up a stream's length where its dictionary only refers to another object."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Search a file in blocks, so that memory does not grow with its size."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import BinaryIO, Final
 

@@ -1,7 +1,5 @@
 """Find the broken compressed streams of a PDF. The file is searched, because its index may be wrong."""
 
-from __future__ import annotations
-
 import base64
 import re
 import zlib
@@ -93,7 +91,7 @@ def broken_streams(content: BinaryIO) -> Iterator[Stream]:
                 data = base64.a85decode(data.partition(b"~")[0])
             for size in _inflate(data, limit_bytes, is_cut=stream.is_cut):
                 budget_bytes -= size
-        except (zlib.error, ValueError):
+        except zlib.error, ValueError:
             yield stream
 
 

@@ -1,7 +1,5 @@
 """Decide whether a PDF is damaged. A false alarm makes a whole file paid, so PDFium confirms a suspicion if it can."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Iterator

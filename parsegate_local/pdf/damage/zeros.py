@@ -1,7 +1,5 @@
 """Find zeros that a failed disk or download left in place of whole objects. PDFium shows their pages as blank."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 from typing import BinaryIO, Final

@@ -1,7 +1,5 @@
 """Make a page's annotations part of its content, as a viewer shows them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field

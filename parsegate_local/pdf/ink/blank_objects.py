@@ -1,7 +1,5 @@
 """Find the space characters that PDFium does not list, because each is drawn by a text object of its own."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Final
 

@@ -4,8 +4,6 @@ pypdfium2's bindings convert and check each argument, which takes longer than th
 as plain integers. Those for characters convert nothing, and write into one buffer, so hold `PDFIUM_LOCK`.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Callable, Iterator, Sequence
 from ctypes import PYFUNCTYPE, addressof, byref, c_char, c_double, c_float, c_int, c_ulong, c_void_p, cast
@@ -101,7 +99,7 @@ def fill_colours(handles: Sequence[int]) -> list[tuple[int, int, int]]:
     start = values.buffer_info()[0]
     step = values.itemsize
     targets = (count(start + field * step, 4 * step) for field in range(4))
-    list(map(_fill_colour, handles, *targets))
+    list(map(_fill_colour, handles, *targets, strict=False))
     return list(zip(values[0::4], values[1::4], values[2::4], strict=True))
 
 

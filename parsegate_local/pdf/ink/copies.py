@@ -1,7 +1,5 @@
 """Find text that is printed twice in one place. PDFium lists it once only if the copy follows at once."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from itertools import groupby
 from operator import attrgetter

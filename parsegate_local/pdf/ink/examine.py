@@ -1,7 +1,5 @@
 """Read what one page shows, and check its text against a picture of it."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from contextlib import closing

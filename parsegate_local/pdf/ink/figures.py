@@ -1,7 +1,5 @@
 """Tell whether a page has large pictures, as opposed to logos, letterheads and backgrounds."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from math import isclose
 from typing import Final

@@ -1,7 +1,5 @@
 """Describe the fonts of a page. Their own flags are often wrong, so names and measurements count for more."""
 
-from __future__ import annotations
-
 import re
 from ctypes import cast, create_string_buffer
 from typing import Any, Final

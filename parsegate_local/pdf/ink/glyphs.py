@@ -1,7 +1,5 @@
 """List the characters of a page, each with its place and style."""
 
-from __future__ import annotations
-
 import unicodedata
 from collections import defaultdict
 from collections.abc import Sequence

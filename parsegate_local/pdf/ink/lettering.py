@@ -4,8 +4,6 @@ This is no general OCR. It knows one straight line of Latin letters, and the usu
 A dictionary would not do: with two letters touching, "Draft" fits "oran".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from math import cos, radians, sin
 from statistics import median
@@ -94,7 +92,7 @@ def _counts_that_spell(text: str, pieces: Sequence[Sequence[_Letters]]) -> Itera
         yield 0
     elif pieces:
         for letters in pieces[0]:
-            if len(letters) <= len(text) and all(map(set.__contains__, letters, text)):
+            if len(letters) <= len(text) and all(map(set.__contains__, letters, text, strict=False)):
                 yield from (1 + count for count in _counts_that_spell(text[len(letters) :], pieces[1:]))
 
 

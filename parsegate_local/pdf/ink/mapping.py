@@ -3,8 +3,6 @@
 Fonts often claim wrongly: "W" for the ligature "fi", "e" for "€", "4" for a tick. The result then passes as prose.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field

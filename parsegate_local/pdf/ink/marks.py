@@ -1,7 +1,5 @@
 """List everything that a page draws apart from text."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ctypes import c_float, c_int, c_uint, cast, create_string_buffer
 from dataclasses import dataclass, replace

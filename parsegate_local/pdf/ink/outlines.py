@@ -1,7 +1,5 @@
 """Draw one glyph alone, from its font. On the page, kerned neighbours reach into its box."""
 
-from __future__ import annotations
-
 from ctypes import cast
 from typing import Any, Final
 

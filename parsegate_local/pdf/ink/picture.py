@@ -1,12 +1,10 @@
 """Draw a page with and without its text. The difference is the text that a reader can see."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import closing, contextmanager
 from functools import cache, cached_property
 from math import ceil, sqrt
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 import pypdfium2 as pdfium
 from PIL import Image, ImageChops
@@ -31,7 +29,6 @@ _MAX_PIXELS: Final = 6_000_000
 _MAX_SIDE_PX: Final = 60_000
 """Bounds the length of a page that is only a thin strip."""
 
-_B = TypeVar("_B", bound=Box)
 Pixels = tuple[int, int, int, int]
 
 
@@ -96,7 +93,7 @@ class PagePicture:
         bottom = max(ceil(box.bottom * self._down), top + 1)
         return left, top, right, bottom
 
-    def not_inked(self, ink: Image.Image, strip: Box, boxes: list[_B]) -> list[_B]:
+    def not_inked[B: Box](self, ink: Image.Image, strip: Box, boxes: list[B]) -> list[B]:
         """Return the boxes that have no ink within a level strip, apart from their edges, which neighbours touch."""
         left, top, right, bottom = self.pixels(strip)
         if left < 0 or top < 0 or right > ink.width or bottom > ink.height or right <= left:

@@ -1,7 +1,5 @@
 """Restore the letters that PDFium takes for a second print of the one before, like the second "f" of an italic "ff"."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import replace
 from itertools import pairwise

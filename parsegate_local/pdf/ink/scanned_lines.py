@@ -1,7 +1,5 @@
 """Tell a scanned sheet with lines of text from a photo or a decorated background, without the cost of OCR."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import groupby
 from statistics import fmean

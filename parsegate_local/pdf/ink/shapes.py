@@ -3,8 +3,6 @@
 The known shapes are those of the standard fonts that PDFium carries, measured once and stored beside this file.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cache, lru_cache
 from pathlib import Path

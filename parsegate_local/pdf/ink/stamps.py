@@ -1,7 +1,5 @@
 """Tell a dark stamp in a margin from a logo. A stamp is one line of letters, perhaps in a frame or on a panel."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final

@@ -4,8 +4,6 @@ PDFium replaces an unknown font with one of two variable fonts, which the whole 
 width for each glyph that it draws, but measures a glyph with whatever setting was left.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Decode the font Symbol, whose signs Word and others store as private characters: U+F06D for μ."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Final

@@ -1,7 +1,5 @@
 """Read which text a page's tags call a heading. Tags may be damaged, cyclic or huge, and are then left out."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from ctypes import create_string_buffer

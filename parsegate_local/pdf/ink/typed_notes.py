@@ -3,8 +3,6 @@
 PDFium's font for that lacks many letters. So the note's own text is used, and pictures tell whether it can be seen.
 """
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterator

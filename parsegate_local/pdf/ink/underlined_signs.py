@@ -1,7 +1,5 @@
 """Write ≥, ≤ and ± where a page underlines >, < and +."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from math import dist
 from operator import attrgetter

@@ -4,8 +4,6 @@ No rule asks how text was hidden. A glyph that leaves no trace in the picture is
 a clipping path or a layer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Find what lies faintly behind or over the text of a page. Its words are content, so they must be read."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass

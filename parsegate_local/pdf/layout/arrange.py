@@ -1,7 +1,5 @@
 """Arrange the words of one page into blocks and tables, in reading order."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final

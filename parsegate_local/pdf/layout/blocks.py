@@ -1,7 +1,5 @@
 """The parts that a page is divided into."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import Enum, auto

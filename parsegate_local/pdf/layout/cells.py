@@ -1,7 +1,5 @@
 """Tell the lines of a table's cells that were ended on purpose from those that only wrap."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from itertools import pairwise

@@ -4,8 +4,6 @@ An order counts as verified in two cases: no text stands side by side, or the si
 also draws one after the other. Everything else gets the likeliest order and a doubt.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Recognize a table of contents, which is read across although it looks like a table."""
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise
 from typing import Final

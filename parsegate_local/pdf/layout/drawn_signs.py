@@ -1,7 +1,5 @@
 """Turn the signs that some programs draw as shapes into characters: bullets, blanks, and the underscores of TeX."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import pairwise
 from typing import Final

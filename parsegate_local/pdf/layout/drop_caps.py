@@ -1,7 +1,5 @@
 """Give a large initial letter, which stands beside several lines, to the word that it begins."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

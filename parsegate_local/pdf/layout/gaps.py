@@ -1,7 +1,5 @@
 """Decide whether the wide gaps in the rows of one column are harmless, so that the rows can be read across."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from itertools import pairwise

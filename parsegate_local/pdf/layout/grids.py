@@ -1,7 +1,5 @@
 """Read tables whose cells are drawn with rules."""
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections.abc import Iterator
 from dataclasses import dataclass

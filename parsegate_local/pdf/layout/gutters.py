@@ -1,7 +1,5 @@
 """Find the upright strips of empty space that have text on both sides."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import pairwise

@@ -25,8 +25,6 @@ These rows prove nothing. The first two end a clause, and the next word would ha
 This module judges one page alone. `numbered_margins` carries its proof to the pages that have none.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Join words into lines. A line ends at a wide gap, so it never crosses from one column into the next."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field

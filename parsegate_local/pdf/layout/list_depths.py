@@ -1,7 +1,5 @@
 """Find the depth of a page's list items."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from parsegate_local.pdf.layout.blocks import Block, Kind

@@ -1,7 +1,5 @@
 """Put the lines of a header or a footer in reading order. They raise no doubt."""
 
-from __future__ import annotations
-
 import re
 from itertools import chain, groupby, pairwise
 from typing import Final

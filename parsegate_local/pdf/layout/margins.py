@@ -1,7 +1,5 @@
 """Separate a page's running headers and footers from its text."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Recognize the bullets and numbers that begin list items and clauses."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -3,8 +3,6 @@
 They are only written. A page is arranged and judged by the gaps that a reader sees, so they never change its verdict.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Divide the lines of typed notes into words, so that they take their place among those of the page."""
 
-from __future__ import annotations
-
 import re
 
 from parsegate_local.pdf.ink.typed_notes import NoteLine

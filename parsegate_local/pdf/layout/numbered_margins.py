@@ -10,8 +10,6 @@ For example, pages 2 and 3 prove the line numbers 4 to 33, and two other pages h
     page 4, an exhibit    1 to 4    kept, because they do not continue from 33, and no proven page begins with 1
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Divide a column's lines into paragraphs, list items and code."""
 
-from __future__ import annotations
-
 import re
 from itertools import groupby, pairwise, starmap
 from typing import Final

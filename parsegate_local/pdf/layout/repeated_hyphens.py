@@ -1,7 +1,5 @@
 """Recognize a hyphen that is printed on both sides of a line's end, as Polish and Portuguese do: "segunda-/-feira"."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

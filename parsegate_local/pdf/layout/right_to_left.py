@@ -3,8 +3,6 @@
 PDFium's own order is wrong wherever a line is drawn in several pieces.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Prepare words whose places are only roughly known, because OCR found them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from statistics import median

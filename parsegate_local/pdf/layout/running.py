@@ -1,7 +1,5 @@
 """Find running headers and footers by their repetition. One page alone cannot tell them from a table or a title."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ There are three sources: the width of a gap, the file's own space characters, an
 the word list decides. Where it cannot, the gap is reported as unsure.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from itertools import islice, pairwise
 from statistics import median

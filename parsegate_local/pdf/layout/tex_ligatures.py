@@ -1,7 +1,5 @@
 """Repair the ligatures of TeX's text fonts that a program has mapped to signs, as in "e↵ective"."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator

@@ -1,7 +1,5 @@
 """Find the words that are underlined."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Final
 

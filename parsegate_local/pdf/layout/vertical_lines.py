@@ -1,7 +1,5 @@
 """Notice East Asian text that runs from top to bottom. Its letters stand upright, so they are read like any others."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final

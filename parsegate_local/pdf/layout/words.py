@@ -1,7 +1,5 @@
 """Join glyphs into words."""
 
-from __future__ import annotations
-
 import unicodedata
 from collections import defaultdict
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 liteparse drops the words that it is least sure of, and does not pass on Tesseract's lines. They are rebuilt here.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterator, Sequence
 from pathlib import Path

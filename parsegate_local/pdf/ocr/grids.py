@@ -1,7 +1,5 @@
 """Find the grids of tables in a level picture. Tesseract takes their rules for letters or figures, and loses rows."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace

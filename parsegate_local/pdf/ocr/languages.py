@@ -1,7 +1,5 @@
 """Tell the language of a text from its most common words, and rank the languages that are worth trying."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import Final

@@ -1,7 +1,5 @@
 """Arrange the lines that OCR read into a page with paragraphs, headings and tables."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterator, Sequence
 from itertools import accumulate, groupby

@@ -1,7 +1,5 @@
 """Restore rows of dots, as in a table of contents. Tesseract reads them as "...cece eee", with no confidence."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import groupby
 from typing import Final

@@ -1,7 +1,5 @@
 """Turn the scanned pages of one document into drafts, and remember what to warn about."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final

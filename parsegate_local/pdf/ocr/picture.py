@@ -1,7 +1,5 @@
 """Measure a grey picture of a page, and prepare it for OCR: even, level and with letters of a good size."""
 
-from __future__ import annotations
-
 import math
 import re
 from bisect import bisect_left

@@ -1,7 +1,5 @@
 """What OCR read in a picture, and how sure it is. Places are in pixels."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final

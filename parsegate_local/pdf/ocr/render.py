@@ -1,7 +1,5 @@
 """Draw a page of a PDF for OCR."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Final
 

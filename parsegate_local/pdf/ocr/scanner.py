@@ -1,7 +1,5 @@
 """Read a picture of a page: find which way up it is and its language, and keep the best of several readings."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass

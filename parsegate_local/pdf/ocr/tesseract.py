@@ -1,7 +1,5 @@
 """Run the `tesseract` program on a picture, and parse its answer."""
 
-from __future__ import annotations
-
 import html
 import io
 import os

@@ -1,7 +1,5 @@
 """Put the words that were typed onto a scanned form among those that OCR read, so that each stays by its label."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from math import cos, radians, sin

@@ -1,7 +1,5 @@
 """Judge a reading by the engine's confidence, and name the likely cause of a poor one with its remedy."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from parsegate_local.pdf.ocr.languages import guess_language

@@ -1,7 +1,5 @@
 """A picture of a page as it is given to the engine."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from statistics import median

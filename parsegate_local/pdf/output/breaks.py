@@ -3,8 +3,6 @@
 Chinese and Japanese have neither capitals nor spaces, so a wrong break divides a word and a wrong join fuses two.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final

@@ -1,7 +1,5 @@
 """Find the small fractions that touch a whole number, so that 1 1/2 is not written as 11/2."""
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise
 from typing import Final

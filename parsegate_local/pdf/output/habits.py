@@ -1,7 +1,5 @@
 """Learn how the program that made a page ends its lines, and how its author spaces East Asian text."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Decide whether a hyphen at the end of a line belongs to its word, or only splits it."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Write the lines of a block as running text, with its emphasis, superscripts and deletions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The characters on both sides suggest an answer. The second source is the file's 
 else the words of the document and of a word list. Without one, an open case counts as a guess.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -3,8 +3,6 @@
 A renderer reads only the first number of a list, and counts on from there.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

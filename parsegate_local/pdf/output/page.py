@@ -1,7 +1,5 @@
 """Write one page of a result: its Markdown, its text, and the provider's items with their boxes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tell the minus sign of an amount from the dash of a list. A list's dash is not kept, so the amount would change."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

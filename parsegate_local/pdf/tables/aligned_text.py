@@ -1,7 +1,5 @@
 """Write phrases as lines of text in which what is in one column on the page is in one column too."""
 
-from __future__ import annotations
-
 import unicodedata
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection

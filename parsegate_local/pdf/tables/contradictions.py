@@ -1,7 +1,5 @@
 """The signs that a table's cells are not those that the page shows."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from statistics import median
 from typing import Final

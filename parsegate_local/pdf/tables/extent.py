@@ -1,7 +1,5 @@
 """Find how far a table reaches on the page, which may be further than the cells that were found."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass

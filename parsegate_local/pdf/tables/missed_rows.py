@@ -1,7 +1,5 @@
 """Add to a sound table the header and the last rows that were left outside it, if their columns are beyond doubt."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from itertools import pairwise
 from math import inf

@@ -1,7 +1,5 @@
 """Divide a page's words into phrases by their places alone, whatever cells or paragraphs they were put in."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from typing import Final

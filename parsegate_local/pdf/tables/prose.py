@@ -1,7 +1,5 @@
 """Find the lines of paragraphs, which must not be read across like the rows of a table."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Final
 

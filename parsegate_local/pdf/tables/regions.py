@@ -1,7 +1,5 @@
 """Replace each table that its page contradicts. A false table is worse than none."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Final
 

@@ -3,8 +3,6 @@
 A rule that may or may not apply hides nothing. Where it would win, it makes the value `UNKNOWN`, and the text stays.
 """
 
-from __future__ import annotations
-
 import re
 from collections import ChainMap, defaultdict
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Reads the CSS properties that decide whether text is visible, set apart, raised or struck out."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

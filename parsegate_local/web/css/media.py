@@ -1,7 +1,5 @@
 """Decides whether a media query holds on a desktop screen."""
 
-from __future__ import annotations
-
 import operator
 import re
 from enum import IntEnum

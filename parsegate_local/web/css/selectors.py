@@ -1,7 +1,5 @@
 """Splits, ranks and indexes CSS selectors. Soup Sieve matches them."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator
@@ -89,7 +87,7 @@ def compile_selector(selector: str) -> soupsieve.SoupSieve | None:
         return None
     try:
         return soupsieve.compile(selector)
-    except (soupsieve.SelectorSyntaxError, NotImplementedError, ValueError, RecursionError):
+    except soupsieve.SelectorSyntaxError, NotImplementedError, ValueError, RecursionError:
         return None
 
 

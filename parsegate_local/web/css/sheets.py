@@ -1,7 +1,5 @@
 """Collects the rules of a page's style sheets, in their order and with their conditions."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterable

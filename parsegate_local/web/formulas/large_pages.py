@@ -1,7 +1,5 @@
 """Shortens the formulas of a large page before it is parsed. A drawn formula can have hundreds of tags."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -3,8 +3,6 @@
 anydoc skips or joins what it does not know, which would change a value. So it gets only the formulas that it knows.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from html import escape

@@ -4,8 +4,6 @@ While the styles are applied, one character stands for each formula. So a formul
 like a word, and the styles that hide its copies have nothing to hide.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from bs4.element import Tag

@@ -1,7 +1,5 @@
 r"""Replaces a reference to an equation, such as ``\eqref{a}``, with the number that MathJax printed for it."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

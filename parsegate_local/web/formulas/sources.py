@@ -1,7 +1,5 @@
 """Recognizes a formula and its copies, as MathML, KaTeX, MathJax, MediaWiki, Sphinx and pandoc write them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from html import unescape

@@ -1,7 +1,5 @@
 """Prepares a page's own TeX to stand on one line between dollar signs."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Documents built to exhaust memory or CPU: each job finishes, and other requests are unaffected."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator
@@ -57,7 +55,7 @@ def resident_mb(pid: int) -> float:
     """What one process holds; 0 if it has ended."""
     try:
         status = Path(f"/proc/{pid}/status").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return 0
     return int(status.partition("VmRSS:")[2].partition("kB")[0] or 0) * 1024 / MB
 

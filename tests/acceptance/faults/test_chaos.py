@@ -1,7 +1,5 @@
 """Forty documents go through each scenario of `scripts/chaos`: nothing is lost, paid twice, over budget or forged."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from tempfile import TemporaryDirectory

@@ -1,7 +1,5 @@
 """Listing, replaying and dropping dead letters from the command line."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

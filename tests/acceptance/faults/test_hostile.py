@@ -6,8 +6,6 @@ token. The tables of attacks, by kind, are in `tests.support.hostile`: `http`, `
 `tests.support.hostile.forms`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

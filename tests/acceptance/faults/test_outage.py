@@ -1,7 +1,5 @@
 """A 30-second provider outage under load in hybrid mode: no job is lost and all finish in time."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import Counter

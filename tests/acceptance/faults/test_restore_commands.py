@@ -1,7 +1,5 @@
 """Restoring a backup with the commands in `docs/recover.md` pays for nothing twice."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator, Mapping

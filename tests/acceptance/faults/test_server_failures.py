@@ -1,7 +1,5 @@
 """Startup when RabbitMQ or PostgreSQL refuses or ignores connections, and exit when a background component crashes."""
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A worker stops within ten seconds of SIGTERM and hands back its unfinished work."""
 
-from __future__ import annotations
-
 import io
 import sysconfig
 import time

@@ -3,8 +3,6 @@
 Missing peers are skipped.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

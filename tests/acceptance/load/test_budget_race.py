@@ -1,7 +1,5 @@
 """A thousand documents race for a budget that fits a hundred, then three hundred: those run, and the others wait."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections import Counter

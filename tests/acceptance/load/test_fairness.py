@@ -1,7 +1,5 @@
 """Fair admission with four workers: one tenant's backlog of 10,000 documents does not starve another tenant."""
 
-from __future__ import annotations
-
 import time
 from datetime import datetime, timedelta
 from pathlib import Path

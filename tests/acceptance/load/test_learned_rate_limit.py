@@ -1,7 +1,5 @@
 """An unconfigured provider rate limit is learned from 429 responses."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Large uploads and slow clients barely affect the gateway. Run with `-s` to see the measurements."""
 
-from __future__ import annotations
-
 import json
 import os
 import threading

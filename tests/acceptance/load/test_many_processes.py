@@ -2,8 +2,6 @@
 immediately.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections import Counter

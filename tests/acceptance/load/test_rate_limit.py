@@ -1,7 +1,5 @@
 """A correctly configured rate limit is fully used and never exceeded."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Schemathesis hooks (`hooks` in schemathesis.toml): sign valid webhooks, and allow loosely typed parse options."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any, Final

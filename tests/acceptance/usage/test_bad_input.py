@@ -1,7 +1,5 @@
 """Bad settings, arguments and files produce a one-line error and no traceback."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket

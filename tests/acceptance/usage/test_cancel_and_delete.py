@@ -1,7 +1,5 @@
 """Cancelling and deleting jobs in a real process releases reservations and removes the provider's copies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any

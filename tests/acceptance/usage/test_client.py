@@ -1,7 +1,5 @@
 """The Python client against a running server, and installed on its own."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shutil

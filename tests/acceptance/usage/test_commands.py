@@ -1,7 +1,5 @@
 """Command-line output: job ids, failure reasons, the current mode and diagnostics."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

@@ -1,7 +1,5 @@
 """The whole path over RabbitMQ and PostgreSQL with separate processes, driven over HTTP and AMQP only."""
 
-from __future__ import annotations
-
 import base64
 import json
 import sys

@@ -1,7 +1,5 @@
 """An installation whose only way out is a proxy: no public name resolves locally."""
 
-from __future__ import annotations
-
 import json
 from contextlib import ExitStack
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """The embedded installation: the same fifty documents, and a process that is killed while it works."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Callable

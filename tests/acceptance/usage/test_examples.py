@@ -1,7 +1,5 @@
 """Run the programs in `examples/` against a full installation."""
 
-from __future__ import annotations
-
 import signal
 import socket
 import sys

@@ -1,7 +1,5 @@
 """`parsegate live-check` against a healthy simulator, and with each assumption about the provider broken in turn."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

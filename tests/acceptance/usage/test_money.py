@@ -1,7 +1,5 @@
 """Money from the command line: quote, budget, usage, against a running installation."""
 
-from __future__ import annotations
-
 import csv
 import json
 import re

@@ -1,7 +1,5 @@
 """Schemathesis checks every operation against `/openapi.json` with valid and invalid requests."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

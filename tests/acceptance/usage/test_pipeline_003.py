@@ -3,8 +3,6 @@
 Each step checks the response, then the job, its history, its result file and the ledger.
 """
 
-from __future__ import annotations
-
 import json
 import statistics
 import time

@@ -1,7 +1,5 @@
 """LlamaIndex's real reader against a running Parsegate. Importing it takes seconds, so one process runs every case."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """End to end with one RabbitMQ user per role, using the permissions in definitions.json."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Iterator

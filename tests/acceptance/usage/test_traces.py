@@ -1,7 +1,5 @@
 """One trace across HTTP, RabbitMQ and the provider, as a collector gets it."""
 
-from __future__ import annotations
-
 import gzip
 import threading
 import time

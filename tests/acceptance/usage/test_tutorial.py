@@ -1,7 +1,5 @@
 """Run the commands and programs in the tutorial, the README and the guides as they are written."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

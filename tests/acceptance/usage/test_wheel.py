@@ -1,7 +1,5 @@
 """The package as others install it: a wheel, in an environment of its own, far from this checkout."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

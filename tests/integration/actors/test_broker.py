@@ -1,7 +1,5 @@
 """Broker guarantees on a real RabbitMQ: transient failures are requeued and permanent ones are dead-lettered."""
 
-from __future__ import annotations
-
 import gc
 import json
 import socket

@@ -1,7 +1,5 @@
 """Submitters and event listeners cannot disrupt RabbitMQ for other clients."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from uuid import uuid4

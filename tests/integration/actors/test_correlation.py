@@ -1,7 +1,5 @@
 """Looking up a message's correlation id and tenant, on both databases."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path

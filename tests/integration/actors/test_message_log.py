@@ -1,7 +1,5 @@
 """Messages in a job's timeline, recorded by a real worker with the production middleware."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

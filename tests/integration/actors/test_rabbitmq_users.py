@@ -1,7 +1,5 @@
 """A RabbitMQ 4 node with definitions.json: user permissions, message size limits and full queues."""
 
-from __future__ import annotations
-
 import re
 import secrets
 import shlex

@@ -1,7 +1,5 @@
 """Adding an actor takes its function, its message and its binding."""
 
-from __future__ import annotations
-
 from queue import Queue
 from uuid import uuid4
 

@@ -1,7 +1,5 @@
 """Scheduler timing: jobs waiting for a permit are enqueued slightly early, and all others only when due."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A slow or briefly unavailable database or store delays work only for as long as that lasts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import NoReturn
 from zoneinfo import ZoneInfo

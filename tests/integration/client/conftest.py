@@ -1,7 +1,5 @@
 """A scripted server for the client's tests. `tests/acceptance/usage/test_client.py` uses the real one."""
 
-from __future__ import annotations
-
 import pytest
 
 from parsegate_client import _connection

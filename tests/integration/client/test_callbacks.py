@@ -1,7 +1,5 @@
 """`verify_callback`, against the reference implementation of Standard Webhooks."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from datetime import UTC, datetime, timedelta
 

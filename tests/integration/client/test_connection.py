@@ -1,7 +1,5 @@
 """The client's address, token and errors."""
 
-from __future__ import annotations
-
 import inspect
 import pickle
 import subprocess

@@ -1,7 +1,5 @@
 """Waiting, downloads and `parse_many`."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import itertools

@@ -1,7 +1,5 @@
 """Which requests the client repeats, and how."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import os

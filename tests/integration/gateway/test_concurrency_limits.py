@@ -1,7 +1,5 @@
 """Limits on in-flight requests, per `Idempotency-Key` and per token."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from uuid import uuid4

@@ -1,7 +1,5 @@
 """The gateway reports a database outage or slowdown, loses nothing and recovers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Security headers, per-token limits, trusted proxies and user-bound tokens."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The gateway under the path of PARSEGATE_PUBLIC_URL, whether or not a proxy strips that path."""
 
-from __future__ import annotations
-
 import re
 import time
 from contextlib import contextmanager

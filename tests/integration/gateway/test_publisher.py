@@ -1,7 +1,5 @@
 """Publishing to a real RabbitMQ: a send returns only once confirmed, and outages fail fast and recover."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """RabbitMQ connections that open late, close early or are refused: senders get an error and nothing leaks."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress

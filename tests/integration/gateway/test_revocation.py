@@ -1,7 +1,5 @@
 """A token that is revoked or expires during a request body creates no job and stores nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from datetime import timedelta

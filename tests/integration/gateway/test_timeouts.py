@@ -1,7 +1,5 @@
 """Slow and idle clients time out and cannot starve other clients."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import select

@@ -1,7 +1,5 @@
 """Provider webhooks: which are accepted, which are rejected, and that 204 means durably queued."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """The legacy webhook routes: responses, signature checks and the rejection log."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterator

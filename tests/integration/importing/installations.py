@@ -120,7 +120,7 @@ class Move:
             query = f"SELECT {', '.join(types)} FROM {table}"
             if table == "setting":
                 query += " WHERE name NOT IN ('import', 'store_mark')"
-            expected = [list(map(_as_postgresql, row, types.values())) for row in self.in_source(query)]
+            expected = [list(map(_as_postgresql, row, types.values(), strict=True)) for row in self.in_source(query)]
             assert _comparable(self.in_target(query)) == _comparable(expected), table
 
 

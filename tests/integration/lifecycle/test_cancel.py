@@ -1,7 +1,5 @@
 """Cancelling and retrying jobs. A reservation is released at once, or kept until the provider reports the charge."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path

@@ -2,8 +2,6 @@
 provider's charge.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Job lifecycle on both databases against the simulator: no job is lost or paid for twice."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Iterator

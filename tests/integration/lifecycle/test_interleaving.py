@@ -1,7 +1,5 @@
 """While one worker waits for the provider, another worker processes the same job or a user cancels it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace

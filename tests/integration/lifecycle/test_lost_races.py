@@ -1,7 +1,5 @@
 """The loser of a race detects it and changes nothing. On PostgreSQL the loser starts before the winner commits."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """A worker is paused for minutes between reading a job and writing to it, while other workers go on with the job."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Decisions depend on stored codes, not on message text, and rows from before the codes are still recognized."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from uuid import uuid4
 

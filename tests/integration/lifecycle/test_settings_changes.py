@@ -1,7 +1,5 @@
 """Jobs in flight while settings change or the provider returns incomplete responses."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta

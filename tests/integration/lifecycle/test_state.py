@@ -1,7 +1,5 @@
 """Stored job state on both databases: only legal transitions commit, and each commits once."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import threading

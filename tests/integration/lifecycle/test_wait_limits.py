@@ -1,7 +1,5 @@
 """Every wait for the provider is bounded, so no job or reservation stays open forever."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """`models.lifecycle.apply` on both databases: old snapshots, refusals, races and the snapshot that it returns."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Requests and responses of each client call, against a fake HTTP server on a real socket."""
 
-from __future__ import annotations
-
 import io
 import json
 from datetime import datetime

@@ -1,7 +1,5 @@
 """When the provider or a proxy fails, each call raises the right error and sends nothing twice."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import time

@@ -1,7 +1,5 @@
 """The API key and webhook secrets never appear in errors, logs or `repr`, even if a server echoes them."""
 
-from __future__ import annotations
-
 import logging
 import traceback
 

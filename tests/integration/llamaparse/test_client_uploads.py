@@ -1,7 +1,5 @@
 """Uploads send every byte in constant memory and report read errors."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Provider calls, result links and untrusted URLs behind an egress proxy. Every server is on loopback."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from contextlib import closing
 

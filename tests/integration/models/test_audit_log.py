@@ -1,7 +1,5 @@
 """The audit log records the actor, the subject and the old and new values of each change, but no secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Prepared queries return the same rows as Peewee's own, on both databases."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Outage detection, lock timeouts and file permissions on SQLite and PostgreSQL."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

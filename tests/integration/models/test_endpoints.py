@@ -1,7 +1,5 @@
 """Webhook endpoints that fail for days are disabled and reported, and can be enabled again."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """An idempotency key is bound to its first request for one day."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """LlamaCloud-compatible webhooks distinguish full from partial success."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

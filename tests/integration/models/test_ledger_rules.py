@@ -1,7 +1,5 @@
 """Ledger constraints enforced by the database, and the inconsistencies that `doctor` detects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Callback URLs are part of index keys, and PostgreSQL limits an index row to 2,704 bytes."""
 
-from __future__ import annotations
-
 import random
 import string
 from collections.abc import Iterator

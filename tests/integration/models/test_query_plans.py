@@ -1,7 +1,5 @@
 """No per-document or periodic query scans a table that grows with the number of documents."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A job's queue position and expected start time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path

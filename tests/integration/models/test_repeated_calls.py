@@ -1,7 +1,5 @@
 """A retried request creates one job, even if the retry overlaps or overtakes the original."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The sums that charts and forecasts read are exactly what was settled, on both databases."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

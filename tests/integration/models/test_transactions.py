@@ -1,7 +1,5 @@
 """Transactions stay atomic when an error is suppressed, and the database clock keeps running during an outage."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime, timedelta

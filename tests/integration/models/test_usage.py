@@ -1,7 +1,5 @@
 """The usage report: exactly what was settled, each millicredit in one day, on both databases."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal

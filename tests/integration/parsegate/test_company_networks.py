@@ -2,6 +2,7 @@
 
 import ssl
 
+import httpx
 import pytest
 
 from domain.errors import ProviderUnavailable
@@ -11,7 +12,7 @@ from parsegate.cli.connection import describe_error
 from parsegate.doctor.checks import run_checks
 from parsegate.egress import transport
 from parsegate_client import AsyncClient, Client, ConfigurationError, ConnectionFailed, certificates
-from tests.support.system.certificates import server_context, write_certificate
+from tests.support.system.certificates import server_context, write_certificate, write_company_certificates
 from tests.support.system.raw_server import RawServer, answering, reply
 
 
@@ -62,17 +63,38 @@ def test_a_gateway_with_an_untrusted_certificate_is_not_taken_for_a_stopped_one(
 @pytest.mark.parametrize(
     ("cause", "expected"),
     [
-        ("Basic Constraints of CA cert not marked critical", "3.13"),
-        ("Missing Authority Key Identifier", "3.13"),
-        ("CA cert does not include key usage extension", "3.13"),
+        ("Basic Constraints of CA cert not marked critical", "RFC 5280"),
+        ("Missing Authority Key Identifier", "RFC 5280"),
+        ("CA cert does not include key usage extension", "RFC 5280"),
         ("unable to get local issuer certificate", "export SSL_CERT_FILE"),
         ("self-signed certificate in certificate chain", "export SSL_CERT_FILE"),
     ],
 )
-def test_a_strict_python_gets_the_advice_that_fits_the_cause(cause, expected, monkeypatch):
-    monkeypatch.setattr(certificates, "_IS_STRICT", True)
-
+def test_the_advice_fits_the_cause(cause, expected):
     assert expected in certificates.certificate_advice(f"[SSL: CERTIFICATE_VERIFY_FAILED] {cause} (_ssl.c:1020)")
+
+
+def through_the_workers_transport(url):
+    with httpx.Client(verify=transport._default_tls()) as http:
+        return http.get(url).status_code == 200
+
+
+def through_the_client(url):
+    with Client(url, "token", check_server=False, max_retries=0) as client:
+        return client.request("GET", "/v1/mode").status_code == 200
+
+
+@pytest.mark.usefixtures("certificate")
+@pytest.mark.parametrize("connect", [through_the_workers_transport, through_the_client])
+def test_a_company_ca_in_the_variable_need_not_follow_rfc_5280_but_names_are_checked(connect, tmp_path, monkeypatch):
+    ca, issued = write_company_certificates(tmp_path)
+    monkeypatch.setenv("SSL_CERT_FILE", str(ca))
+    answer = answering(reply(200, b"{}", headers={"Correlation-Id": "1"}))
+
+    with RawServer(answer, tls=server_context(issued)) as server:
+        assert connect(f"https://127.0.0.1:{server.port}")
+        with pytest.raises((httpx.ConnectError, ConnectionFailed), match="mismatch"):
+            connect(f"https://localhost:{server.port}")
 
 
 def test_a_certificate_for_another_host_is_not_blamed_on_its_ca(url, certificate):

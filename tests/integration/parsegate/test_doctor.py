@@ -1,7 +1,5 @@
 """`parsegate doctor` findings for outdated servers, clock skew and overdue jobs."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from itertools import islice, takewhile
 from pathlib import Path

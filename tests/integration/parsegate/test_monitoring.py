@@ -1,7 +1,5 @@
 """Alert rules and the Grafana dashboard use only existing metrics."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -59,7 +59,7 @@ def test_the_child_imports_a_package_whose_files_are_links(tmp_path, monkeypatch
 def test_the_child_finds_the_systems_language_data(monkeypatch):
     monkeypatch.delenv("TESSDATA_PREFIX")
     find = "from parsegate_local.pdf.tessdata import installed_languages; assert installed_languages().available"
-    # On any version of Python, listing `/` must not be needed. 3.12's `Path.glob` does it.
+    # Listing `/` must not be needed.
     as_in_3_12 = (
         "import pathlib; glob = pathlib.Path.glob\n"
         "pathlib.Path.glob = lambda folder, pattern: os.listdir(folder) and glob(folder, pattern)"

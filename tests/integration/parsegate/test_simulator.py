@@ -1,7 +1,5 @@
 """The simulator that `up --simulator` and the demo start."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

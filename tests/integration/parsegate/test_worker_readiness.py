@@ -1,7 +1,5 @@
 """A worker that cannot consume its queues does not report ready."""
 
-from __future__ import annotations
-
 import os
 import threading
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Runs the manual's commands for backup and restore."""
 
-from __future__ import annotations
-
 import os
 import re
 import sysconfig

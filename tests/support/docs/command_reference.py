@@ -1,7 +1,5 @@
 """Generates `docs/commands.md` from the commands' own help."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Iterator
 from typing import Final

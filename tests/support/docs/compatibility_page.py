@@ -1,7 +1,5 @@
 """The manual's compatibility tables, for the tests that check them against the code and the real clients."""
 
-from __future__ import annotations
-
 import re
 
 from tests.support.docs.markdown import manual

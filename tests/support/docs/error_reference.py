@@ -1,7 +1,5 @@
 """Generates the error reference: what each error means and what to do about it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

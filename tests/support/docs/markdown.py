@@ -1,7 +1,5 @@
 """Reads the text, links, headings and code blocks of the project's Markdown files."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import cache

@@ -1,7 +1,5 @@
 """Generates the reference for RabbitMQ messages and events, as Markdown and AsyncAPI."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Extracts error reason codes from the source, so that new ones are documented automatically."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Generates docs/reference/, docs/commands.md and docs/settings.md. A test fails if they are stale."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from collections.abc import Mapping

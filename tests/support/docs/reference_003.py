@@ -1,7 +1,5 @@
 """Generates the reference for clients of the legacy "003" pipeline."""
 
-from __future__ import annotations
-
 import json
 from hashlib import sha256
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """What the pages of docs/reference have in common."""
 
-from __future__ import annotations
-
 import inspect
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Generates `docs/settings.md` from each setting's names, default and docstring."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The state diagrams. The positions are fixed here; the arrows come from the transition tables."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Malformed and misleading multipart forms."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from tests.support.hostile.target import Attack, Target, request

@@ -1,7 +1,5 @@
 """Malformed or ambiguous HTTP requests that no client library would send."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from tests.support.hostile.target import EVENT, JOB, Attack, Target, request, sign

@@ -1,7 +1,5 @@
 """A test-owned Parsegate process, raw sockets for sending it bad input, and a strict response parser."""
 
-from __future__ import annotations
-
 import json
 import re
 import socket

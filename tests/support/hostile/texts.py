@@ -1,7 +1,5 @@
 """Well-formed requests with hostile values in signatures, JSON, ids, queries and headers."""
 
-from __future__ import annotations
-
 import json
 from base64 import urlsafe_b64encode
 from collections.abc import Callable, Iterator

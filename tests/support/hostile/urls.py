@@ -3,8 +3,6 @@
 They name only servers and files that the test itself made. Other address ranges are in unit/refused_urls.py.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Every provider client call, and helpers to run one against a test server."""
 
-from __future__ import annotations
-
 import io
 import traceback
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 They use no Parsegate code: paths, states, signatures and bodies are those of the legacy programs.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -13,7 +11,7 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 from itertools import groupby
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import UUID, uuid4
 
 import httpx
@@ -24,8 +22,6 @@ from tests.support.samples.fifty_documents import billed, stats_of
 from tests.support.system.installation import Installation, installation
 from tests.support.system.processes import Program
 from tests.support.system.servers import free_port
-
-T = TypeVar("T")
 
 SECRET, EARLIER_SECRET = "the-003-secret", "the-003-secret-before-it"
 KEY: Final = "llx-test"
@@ -40,7 +36,7 @@ STATUS: Final = {
 """The old name of each state of a job."""
 
 
-def until(look: Callable[[], T | None], what: str = "it did not come") -> T:
+def until[T](look: Callable[[], T | None], what: str = "it did not come") -> T:
     """Poll `look` until it returns a value, with a timeout long enough for the whole pipeline."""
     return waiting.until(look, LIMIT_S, what=what)
 

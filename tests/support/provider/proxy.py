@@ -1,7 +1,5 @@
 """A proxy in front of the simulator that lets a test change requests and responses."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ Each worker has two threads, enough for two cores: more would accept submissions
 has its own file so that they run in parallel, since they mostly wait.
 """
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 from pathlib import Path

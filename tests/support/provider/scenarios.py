@@ -1,7 +1,5 @@
 """Steps shared by the tests of the provider's uncertain behaviours."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta

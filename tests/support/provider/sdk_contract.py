@@ -3,8 +3,6 @@
 pytest runs them in each file that imports them, with that file's `sdk` and `provider` fixtures.
 """
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Lists the methods of the provider's official SDK."""
 
-from __future__ import annotations
-
 
 def sdk_methods(resource, prefix=""):
     for name in dir(type(resource)):

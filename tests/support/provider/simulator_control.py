@@ -1,7 +1,5 @@
 """Shared helpers for the simulator's tests: its control API, a fake clock, a webhook receiver and sample PDFs."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence

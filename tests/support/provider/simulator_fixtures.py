@@ -4,8 +4,6 @@ The SDK-facing cases know only two fixtures: `provider` (a base URL, and its con
 client). A module that defines fixtures of these names runs the same cases against another server.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Calls the simulator's document reader."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

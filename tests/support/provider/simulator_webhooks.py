@@ -1,7 +1,5 @@
 """Asks the simulator for signed webhooks, and waits for their delivery."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from typing import Any

@@ -1,7 +1,5 @@
 """Small archives and PDFs that exhaust memory, time or stack when parsed."""
 
-from __future__ import annotations
-
 import io
 import zipfile
 import zlib

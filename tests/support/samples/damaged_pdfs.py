@@ -1,7 +1,5 @@
 """PDFs with a compressed page that a test can damage, and the envelope of a signature."""
 
-from __future__ import annotations
-
 import zlib
 
 from tests.support.samples.drawn_pages import LEASE, paragraph, pdf

@@ -1,7 +1,5 @@
 """Makes varied documents of random words, each word in one document only: a mixed-up result would be noticed."""
 
-from __future__ import annotations
-
 import csv
 import io
 import random

@@ -1,7 +1,5 @@
 """Small PDFs that are written operator by operator, to show one thing each."""
 
-from __future__ import annotations
-
 import io
 import textwrap
 

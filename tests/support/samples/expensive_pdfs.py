@@ -1,7 +1,5 @@
 """Small PDFs that ask for far more memory and time than a document may; more of them are in `bombs`."""
 
-from __future__ import annotations
-
 import zlib
 
 PAGE = b"<</Type/Page/Parent 2 0 R/MediaBox[0 0 99 99]/Resources<</XObject<</X 5 0 R>>>>/Contents 4 0 R>>"

@@ -1,7 +1,5 @@
 """Fifty sample documents for end-to-end runs, and checks of their results."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Slides and Word documents with charts and SmartArt."""
 
-from __future__ import annotations
-
 from tests.support.samples.office import TRANSITIONAL, archive
 
 _SCHEMAS = "http://schemas.openxmlformats.org"

@@ -3,8 +3,6 @@
 After changing how shapes are measured, write that file again: ``python -m tests.support.samples.known_shapes``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from typing import Final

@@ -1,7 +1,5 @@
 """Calls of the local parser, as its tests make them."""
 
-from __future__ import annotations
-
 import io
 from typing import Any
 

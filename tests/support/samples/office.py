@@ -1,7 +1,5 @@
 """Minimal documents of the formats whose pages are estimated."""
 
-from __future__ import annotations
-
 import io
 import itertools
 import random

@@ -1,7 +1,5 @@
 """Word and OpenDocument files that are built from raw XML, and the names of Office parts."""
 
-from __future__ import annotations
-
 from tests.support.samples.office import archive
 
 RELATIONSHIPS = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"

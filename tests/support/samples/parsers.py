@@ -1,7 +1,5 @@
 """One local parser pool per test process, because its child processes take a second to start."""
 
-from __future__ import annotations
-
 import functools
 
 from parsegate_local.pool import ParserPool

@@ -1,7 +1,5 @@
 """Word, Excel and PowerPoint files with one feature each, for the tests of routing."""
 
-from __future__ import annotations
-
 import io
 
 import docx

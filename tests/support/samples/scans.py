@@ -1,7 +1,5 @@
 """Pictures of text, for the tests of OCR."""
 
-from __future__ import annotations
-
 import base64
 import io
 

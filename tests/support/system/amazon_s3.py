@@ -5,8 +5,6 @@
 - With Object Lock, an upload needs `Content-MD5` or another checksum (the reference of PutObject).
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import threading

@@ -5,8 +5,6 @@
 Each is installed once with micromamba, in a folder of the user's cache that all checkouts share.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

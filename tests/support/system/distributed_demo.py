@@ -1,7 +1,5 @@
 """Runs `scripts/demo --distributed` for a test, and finds what it started."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from pathlib import Path

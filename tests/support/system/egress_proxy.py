@@ -1,7 +1,5 @@
 """An HTTP proxy on loopback. It looks up no names: every destination is one loopback port."""
 
-from __future__ import annotations
-
 import select
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """The settings and an admin client for `parsegate up` on SQLite."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import httpx

@@ -1,7 +1,5 @@
 """A whole installation of separate processes over RabbitMQ and PostgreSQL, as a test drives it."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterator, Sequence

@@ -4,8 +4,6 @@ pytest-xdist workers are processes, so this uses file locks: a shared one per ki
 for waiters, which keeps ``alone`` tests from starving.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import zlib

@@ -1,7 +1,5 @@
 """A private nginx on loopback, with the configuration in `deploy/nginx/`."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 import tempfile

@@ -4,8 +4,6 @@ The fixture `s3` gives a test a prefix of its own, and a key that may use nothin
 to the programs that the test starts; the test's own process has it already.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

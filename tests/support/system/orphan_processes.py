@@ -3,8 +3,6 @@
 A pytest process that is killed during a test leaves behind the programs that the test started.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

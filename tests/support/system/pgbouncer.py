@@ -1,7 +1,5 @@
 """A private PgBouncer on loopback, in front of a PostgreSQL server."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

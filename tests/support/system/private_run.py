@@ -3,8 +3,6 @@
 Standard library only.
 """
 
-from __future__ import annotations
-
 import shutil
 import signal
 import stat
@@ -50,7 +48,7 @@ def start_together(servers: Sequence[Server]) -> None:
         try:
             for future in [pool.submit(server.start) for server in servers]:
                 future.result()
-        except (StartFailed, Interrupted, OSError):
+        except StartFailed, Interrupted, OSError:
             for server in servers:
                 server.stop()
             raise

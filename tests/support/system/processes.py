@@ -1,7 +1,5 @@
 """Parsegate's own programs as the tests run them: separate processes, reached over their public interface only."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import re

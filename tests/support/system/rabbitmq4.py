@@ -4,8 +4,6 @@ The fixture `rabbitmq4` is a node with the project's `rabbitmq.conf` and `defini
 process. `rabbitmq4_url` (see `conftest.py`) is an empty vhost on it.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """A scripted socket server with byte-level control over its responses."""
 
-from __future__ import annotations
-
 import json
 import socket
 import ssl

@@ -4,8 +4,6 @@
 start their own with `start_rabbitmq` and `start_postgres`.
 """
 
-from __future__ import annotations
-
 import base64
 import glob
 import http.client
@@ -327,7 +325,7 @@ class RabbitMQ(Server):
         try:
             connection.request("GET", f"/api/vhosts/{self.vhost}", headers={"Authorization": f"Basic {login}"})
             return connection.getresponse().status == 200
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
         finally:
             connection.close()

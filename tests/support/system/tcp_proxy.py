@@ -1,16 +1,13 @@
 """A TCP proxy to local servers that can be cut and restored."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager, suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from tests.support.system.servers import free_port
 
-_T = TypeVar("_T")
 HOST = "127.0.0.1"
 
 
@@ -51,7 +48,7 @@ class TcpProxy:
         self._thread.join(10)
         self._loop.close()
 
-    def _run(self, work: Coroutine[Any, Any, _T]) -> _T:
+    def _run[T](self, work: Coroutine[Any, Any, T]) -> T:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(10)
 
     async def _listen(self) -> None:

@@ -3,8 +3,6 @@
 Tests use them through the fixtures `reader_python`, `apps_python` and `node_modules`.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import json

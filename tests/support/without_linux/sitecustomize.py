@@ -53,7 +53,7 @@ def find_function(library, name):
 for module, names in LINUX_ONLY.items():
     for name in names.split():
         vars(module).pop(name, None)
-os.process_cpu_count = os.cpu_count  # as on macOS. On Linux, Python 3.13 and newer use sched_getaffinity for it.
+os.process_cpu_count = os.cpu_count  # as on macOS. On Linux, Python uses sched_getaffinity for it.
 sys.addaudithook(_audit)
 os.readlink = readlink
 resource.setrlimit = setrlimit

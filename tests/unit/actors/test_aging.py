@@ -1,7 +1,5 @@
 """Priority aging: a busy worker runs urgent messages first, but starves none."""
 
-from __future__ import annotations
-
 import threading
 import time
 from functools import partial

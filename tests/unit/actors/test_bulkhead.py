@@ -1,7 +1,5 @@
 """The bulkhead limits concurrent calls. A caller without a permit is woken on release, or retries later."""
 
-from __future__ import annotations
-
 from uuid import uuid4
 
 import pytest

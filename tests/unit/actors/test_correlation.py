@@ -1,7 +1,5 @@
 """A message's ids and its job's labels are bound to the log context only while it is handled."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The failure middleware's backoff and crash counting. RabbitMQ reclaims messages unacknowledged for 30 minutes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

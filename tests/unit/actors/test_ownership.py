@@ -1,7 +1,5 @@
 """Telling an earlier job from a new one by its time, when the provider sends no metadata."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Workers reconnect to RabbitMQ with jittered backoff."""
 
-from __future__ import annotations
-
 from threading import Event
 
 import pytest

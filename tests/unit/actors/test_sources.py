@@ -1,7 +1,5 @@
 """Reading a document from a URL or a local path, and rejecting invalid sources."""
 
-from __future__ import annotations
-
 import os
 import socket
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Worker startup, shutdown and tracing."""
 
-from __future__ import annotations
-
 import threading
 
 import dramatiq

@@ -1,7 +1,5 @@
 """Exponential backoff and request ids."""
 
-from __future__ import annotations
-
 from random import Random
 from uuid import RFC_4122, UUID
 

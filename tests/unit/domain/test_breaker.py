@@ -1,7 +1,5 @@
 """The circuit breaker's rules."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """UTC timestamp formatting and parsing."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, timezone
 
 from domain.clock import format_utc, parse_utc

@@ -1,7 +1,5 @@
 """Mapping of provider HTTP statuses to errors."""
 
-from __future__ import annotations
-
 import pytest
 
 from domain.errors import (

@@ -1,7 +1,5 @@
 """Log format, correlation ids, and keeping secrets out of logs."""
 
-from __future__ import annotations
-
 import io
 import json
 import logging

@@ -1,7 +1,5 @@
 """The choice of an egress proxy. Nothing here opens a connection."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 import pytest

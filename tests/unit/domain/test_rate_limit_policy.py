@@ -1,7 +1,5 @@
 """Rate limit policy for provider calls: exact windows and FIFO scheduling."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta

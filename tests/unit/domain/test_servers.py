@@ -1,7 +1,5 @@
 """Broker and database addresses and connection errors. Messages never include a password."""
 
-from __future__ import annotations
-
 import pika
 import pytest
 from pika.adapters.utils.connection_workflow import AMQPConnectorStackTimeout

@@ -1,7 +1,5 @@
 """An invalid setting gives a one-line error that never includes a secret."""
 
-from __future__ import annotations
-
 import pytest
 
 from domain.errors import BadSetting

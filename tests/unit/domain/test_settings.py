@@ -1,7 +1,5 @@
 """Settings: aliases, files, validation errors and secret redaction."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Spans belong to their submission's trace, and none are recorded without a collector."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

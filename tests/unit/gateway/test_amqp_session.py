@@ -1,7 +1,5 @@
 """Broker URL parsing and connection error messages."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pika

@@ -1,7 +1,5 @@
 """Parsing of JSON and form request bodies."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Parsing and validation of budget change requests."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any

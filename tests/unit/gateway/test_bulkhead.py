@@ -1,7 +1,5 @@
 """The bulkhead: no tenant or token gets every permit, and the key with the fewest is served first."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 

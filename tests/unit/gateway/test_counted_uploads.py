@@ -1,7 +1,5 @@
 """Page counting for quotes is limited in parallelism and time, and waiting requests use no thread."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterator

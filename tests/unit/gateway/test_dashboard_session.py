@@ -1,7 +1,5 @@
 """Dashboard sessions: cookies, CSRF checks, login redirects and login throttling."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """The OpenAPI document is complete and valid. `tests/acceptance` checks it against real responses."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

@@ -1,7 +1,5 @@
 """Formatting of the `detail` field in problem responses."""
 
-from __future__ import annotations
-
 import pytest
 
 from gateway.http.problems import capitalize_detail

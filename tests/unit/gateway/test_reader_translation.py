@@ -1,7 +1,5 @@
 """The reader's v1 options as v2 requests."""
 
-from __future__ import annotations
-
 import json
 import typing
 

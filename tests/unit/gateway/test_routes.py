@@ -1,7 +1,5 @@
 """Invariants for all routes and error types."""
 
-from __future__ import annotations
-
 import inspect
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

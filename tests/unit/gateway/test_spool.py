@@ -1,7 +1,5 @@
 """Temporary copies of uploads can't fill the disk."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor

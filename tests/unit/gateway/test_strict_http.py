@@ -1,7 +1,5 @@
 """The strict HTTP protocol class, over a fake transport: it rejects requests that uvicorn would accept."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Timeouts and eviction of slow connections, with a manual clock."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 from uuid import UUID

@@ -1,7 +1,5 @@
 """SSRF guard: user-supplied URLs can't reach private addresses, however they are written or resolved."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import httpx

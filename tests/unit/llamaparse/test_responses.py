@@ -1,7 +1,5 @@
 """Mapping of HTTP responses to errors. A proxy's error page must not be mistaken for the provider's rejection."""
 
-from __future__ import annotations
-
 import json
 
 import httpx

@@ -1,7 +1,5 @@
 """Validation of provider responses and serialization of requests."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

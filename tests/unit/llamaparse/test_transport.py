@@ -1,7 +1,5 @@
 """The HTTP transport enforces its deadline however the server behaves."""
 
-from __future__ import annotations
-
 import datetime
 import itertools
 import ssl

@@ -1,7 +1,5 @@
 """The file store: staging, durability, clean-up and errors."""
 
-from __future__ import annotations
-
 import io
 import os
 import sys

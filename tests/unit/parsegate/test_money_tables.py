@@ -1,7 +1,5 @@
 """CLI output of a quote: start times, and notes on documents that exceed the budget."""
 
-from __future__ import annotations
-
 import io
 from typing import Any
 

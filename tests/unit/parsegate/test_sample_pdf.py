@@ -1,7 +1,5 @@
 """Generated PDFs can be read by an independent library."""
 
-from __future__ import annotations
-
 import pypdfium2
 
 from parsegate.doctor.sample_pdf import build_pdf

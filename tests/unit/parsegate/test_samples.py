@@ -1,7 +1,5 @@
 """The sample documents match their metadata in `parsegate.demo.documents` and cover common formats."""
 
-from __future__ import annotations
-
 import runpy
 import sys
 import unicodedata

@@ -1,7 +1,5 @@
 """A process exits when one of its components stops, and a failed startup prints a one-line error."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

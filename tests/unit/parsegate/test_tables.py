@@ -1,7 +1,5 @@
 """Job tables fit the terminal by dropping columns, never by truncating values."""
 
-from __future__ import annotations
-
 import io
 import re
 from contextlib import redirect_stdout

@@ -1,7 +1,5 @@
 """Watermarks, repeated artwork and unseen annotations cost nothing, and no word of a watermark is lost."""
 
-from __future__ import annotations
-
 import io
 from math import cos, radians, sin
 

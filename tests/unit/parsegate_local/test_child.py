@@ -1,7 +1,5 @@
 """The local parser's child processes isolate failures and are always cleaned up."""
 
-from __future__ import annotations
-
 import io
 import os
 import signal
@@ -64,7 +62,7 @@ def children(parent: int | None = None) -> set[int]:
 def parent_of(pid: int) -> int | None:
     try:
         return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
 
 

@@ -1,7 +1,5 @@
 """The classifier keeps plain pages local, and names a reason for every other page."""
 
-from __future__ import annotations
-
 import io
 import textwrap
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The local parser keeps what a reader of an Office, OpenDocument, RTF, EPUB or text file would see."""
 
-from __future__ import annotations
-
 import copy
 import datetime
 import io

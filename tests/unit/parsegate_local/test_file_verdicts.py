@@ -1,7 +1,5 @@
 """Routing keeps a text, HTML or Office file only if the local parser accounts for everything in it."""
 
-from __future__ import annotations
-
 import io
 import zipfile
 

@@ -1,7 +1,5 @@
 """Tags, bookmarks, colour and underlines are evidence of a heading, and none of them is proof."""
 
-from __future__ import annotations
-
 import io
 import re
 

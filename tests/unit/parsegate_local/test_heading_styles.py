@@ -1,7 +1,5 @@
 """A line is judged by the styles of its whole document, and that changes no page's price."""
 
-from __future__ import annotations
-
 import io
 import re
 

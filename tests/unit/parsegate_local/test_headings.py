@@ -1,7 +1,5 @@
 """Headings are those of the document's outline, each at its level."""
 
-from __future__ import annotations
-
 import io
 import re
 

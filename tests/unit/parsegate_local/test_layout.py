@@ -1,7 +1,5 @@
 """Text is read in the order, and in the blocks, in which a reader finds it."""
 
-from __future__ import annotations
-
 import textwrap
 
 import pytest

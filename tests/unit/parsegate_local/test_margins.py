@@ -1,7 +1,5 @@
 """What repeats at the top and the bottom of pages is a running header or footer, and no table, form or heading."""
 
-from __future__ import annotations
-
 import io
 
 import pytest

@@ -1,7 +1,5 @@
 """Photos and scans are read correctly, or the result says that they were not."""
 
-from __future__ import annotations
-
 import io
 import json
 import random

@@ -1,7 +1,5 @@
 """The local parser reads Word, Excel and PowerPoint files, and rejects broken, hostile or unsupported ones."""
 
-from __future__ import annotations
-
 import datetime
 import io
 import struct

@@ -1,7 +1,5 @@
 """Page counting: exact where possible, otherwise an upper bound that no parser exceeds."""
 
-from __future__ import annotations
-
 import io
 import struct
 import zipfile

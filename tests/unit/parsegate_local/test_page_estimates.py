@@ -1,7 +1,5 @@
 """Pages are estimated from what a reader would see, not from the size of the file."""
 
-from __future__ import annotations
-
 import base64
 import io
 import json

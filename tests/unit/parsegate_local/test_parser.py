@@ -1,7 +1,5 @@
 """The local parser reads PDFs, text, CSV and HTML: whole, in order, and without anything that is not in them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The local parser reads the layout of PDFs, and scans and images with OCR."""
 
-from __future__ import annotations
-
 import cProfile
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A result has what a reader sees on the page: no hidden text, no wrong letters, and every mark that changes a word."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.samples import expensive_pdfs

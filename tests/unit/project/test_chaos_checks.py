@@ -1,7 +1,5 @@
 """The checks in `scripts/chaos` detect violations."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """RabbitMQ's definitions.json matches the code, grants least privilege, and never drops messages silently."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

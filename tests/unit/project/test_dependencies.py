@@ -1,7 +1,5 @@
 """The packages that the source imports and those that pyproject.toml declares agree."""
 
-from __future__ import annotations
-
 import ast
 import sys
 import tomllib

@@ -1,7 +1,5 @@
 """Deployment files: Compose, `.env.example`, the Dockerfile, systemd units and RabbitMQ's configuration."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import re

@@ -3,8 +3,6 @@
 No test here names a page, so pages can be merged and moved. test_reference.py checks the generated pages.
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import re

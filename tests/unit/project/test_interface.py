@@ -1,7 +1,5 @@
 """The public commands, routes, settings and message names all exist. Add to these lists, but never remove."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Another package with one of the server's top-level names gives a one-line error."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from importlib.metadata import version

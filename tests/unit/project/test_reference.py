@@ -1,7 +1,5 @@
 """The generated reference is up to date, and the docs site builds without broken links."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The setup and test scripts, and the helpers that start processes for tests."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil
@@ -36,6 +34,7 @@ def checkout(tmp_path: Path) -> Path:
     shutil.copytree(ROOT / "scripts", place / "scripts")
     shutil.copytree(ROOT / "requirements", place / "requirements")
     shutil.copy(ROOT / "pyproject.toml", place)
+    shutil.copy(ROOT / ".python-version", place)
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", place / ".venv"], check=True)
     (place / ".venv/bin/parsegate").write_text("#!/bin/sh\n")
     (place / ".venv/bin/parsegate").chmod(0o755)
@@ -101,6 +100,7 @@ def test_a_moved_checkout_asks_for_a_new_set_up(checkout: Path) -> None:
 def test_an_environment_whose_path_has_a_space_is_kept_until_it_is_moved(tmp_path: Path) -> None:
     place = tmp_path / "My Projects"
     shutil.copytree(ROOT / "scripts", place / "scripts")
+    shutil.copy(ROOT / ".python-version", place)
     subprocess.run([sys.executable, "-m", "venv", place / ".venv"], check=True)
     assert library("find_python; is_usable", place).returncode == 0
     assert library("find_python; is_usable", place.rename(tmp_path / "Your Projects")).returncode != 0
@@ -112,51 +112,30 @@ def test_a_half_made_environment_asks_for_a_new_set_up(checkout: Path, lost: str
     assert not is_set_up(checkout, "test")
 
 
-def test_missing_python_gives_a_one_line_error() -> None:
-    done = library("find_python", PYTHON="python-of-nobody")
-    assert (done.returncode, done.stdout) == (1, "")
-    assert re.fullmatch("scripts/demo: .*python-of-nobody.*apt-get install python3 python3-venv\n", done.stderr)
-
-
-def test_apt_is_not_suggested_where_there_is_none(posix_tools: str) -> None:
+def test_missing_python_gives_a_one_line_error(posix_tools: str) -> None:
     done = library("find_python", PYTHON="python-of-nobody", PATH=posix_tools)
-    assert re.fullmatch(r"scripts/demo: .*python-of-nobody.*3\.11.*\n", done.stderr)
-    assert "apt" not in done.stderr
+    assert (done.returncode, done.stdout) == (1, "")
+    assert re.fullmatch(r"scripts/demo: python-of-nobody is missing; install Python 3\.15 .*\n", done.stderr)
+
+
+def write_old_python(path: Path) -> Path:
+    path.write_text("#!/bin/sh\necho 3.11 0 /usr/bin/python3.11\n")
+    path.chmod(0o755)
+    return path
 
 
 def test_old_python_gives_a_one_line_error(tmp_path: Path) -> None:
-    old = tmp_path / "python3.9"
-    old.write_text("#!/bin/sh\necho 3.9 0 /usr/bin/python3.9\n")
-    old.chmod(0o755)
+    old = write_old_python(tmp_path / "python3.11")
     done = library("find_python", PYTHON=str(old))
     assert done.returncode == 1
-    assert re.match(rf"scripts/demo: .*3\.11.*{re.escape(str(old))}.*3\.9", done.stderr)
-    assert done.stderr.count("\n") == 1
+    assert re.fullmatch(rf"scripts/demo: {re.escape(str(old))} is 3\.11; install Python 3\.15 .*\n", done.stderr)
 
 
-@pytest.mark.parametrize("differs", [None, "it is optimised", "its series", "it has made .venv"])
-def test_debian_python_is_preferred_over_an_unoptimized_build(tmp_path: Path, differs: str | None) -> None:
-    """The current interpreter acts as Debian's and, with faked build flags, as the user's own."""
-    built = "--enable-optimizations" if differs == "it is optimised" else "--enable-shared"
-    fake_build = f"import sysconfig; sysconfig.get_config_vars().update(CONFIG_ARGS='{built}')"
-    own = tmp_path / "python"
-    own.write_text(f'#!/bin/sh\nexec "{sys.executable}" -I -S -c "{fake_build}; $4"\n')
-    own.chmod(0o755)
-    if differs == "it has made .venv":
-        (tmp_path / "bin").mkdir()
-        (tmp_path / "bin/python").symlink_to(own)
-    series = "3.9" if differs == "its series" else f"3.{sys.version_info.minor}"
-    before = f"venv='{tmp_path}' python='{own}' python_version={series}"
-    done = library(f"{before}; prefer_optimised '{sys.executable}'; echo $python")
-    stands_in = differs is None and Path("/etc/debian_version").exists()
-    assert done.stdout == f"{sys.executable if stands_in else own}\n"
-
-
-@pytest.mark.parametrize(("named", "said"), [("", "another is looked for\n"), (sys.executable, "")], ids=["no", "yes"])
-def test_explicit_python_is_always_used(named: str, said: str) -> None:
-    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
-    done = library("prefer_optimised() { echo another is looked for; }; find_python", PYTHON=named, PATH=path)
-    assert (done.returncode, done.stdout) == (0, said)
+def test_the_needed_python_is_found_beside_an_older_python3(posix_tools: str) -> None:
+    write_old_python(Path(posix_tools, "python3"))
+    Path(posix_tools, "python3.15").symlink_to(sys.executable)
+    done = library("find_python; echo $python_version", PYTHON="", PATH=posix_tools)
+    assert done.stdout == f"3.{sys.version_info.minor}\n"
 
 
 def test_non_root_user_is_shown_the_install_command(ordinary_user: str) -> None:

@@ -1,7 +1,5 @@
 """Only `models/lifecycle.py` writes the state of jobs and attempts, their history and their ledger entries."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

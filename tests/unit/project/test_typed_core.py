@@ -1,7 +1,5 @@
 """The type checker rejects mistakes in the lifecycle's rules."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

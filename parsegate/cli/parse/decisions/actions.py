@@ -1,7 +1,5 @@
 """What a run can do with an input, and what each choice costs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 

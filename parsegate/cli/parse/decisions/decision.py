@@ -4,8 +4,6 @@
 `local_retries.py`. `Reason` says what each outcome costs, and `jobs/job_requests.py` makes the requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """What a run knows when it decides for an input."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import KW_ONLY, dataclass
 

@@ -3,8 +3,6 @@
 Its retry would buy pages, or mix local ones into paid work. Nothing here does I/O.
 """
 
-from __future__ import annotations
-
 from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
 from parsegate.cli.parse.decisions.facts import Facts, Run, is_for_provider, is_unprotected
 from parsegate.cli.parse.record.manifest import Entry

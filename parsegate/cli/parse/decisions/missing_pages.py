@@ -1,7 +1,5 @@
 """Decides for a result that may lack pages. Nothing here does I/O."""
 
-from __future__ import annotations
-
 from domain.job.states import UNSENT
 from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
 from parsegate.cli.parse.decisions.facts import Facts, Run

@@ -3,8 +3,6 @@
 Only the server says whether a result is outdated. The output folder's record says whether a run must ask.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from parsegate.cli.parse.decisions.actions import Action, Decision, Reason

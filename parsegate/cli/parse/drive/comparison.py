@@ -1,7 +1,5 @@
 """Says which recorded files are gone, which inputs are new, and which of those may be a gone file in its new place."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Follows the folders that earlier runs named, and that are now missing or empty."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """Looks for recorded files in the folders that a run names."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds the inputs that may be a gone file in its new place, because they have its content or its name."""
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Decides which of a folder's files are documents."""
 
-from __future__ import annotations
-
 import os
 import re
 from typing import Final
@@ -77,5 +75,5 @@ def has_readable_type(path: str, parsers: ParserPool) -> bool:
             return file_size(content) > 0 and not ExaminedFile(parsers, content, name).has_unknown_type
     except RequestRejected:
         return False
-    except (OSError, ParserInternalError):
+    except OSError, ParserInternalError:
         return True

@@ -1,7 +1,5 @@
 """Finds the inputs that ``--encoding`` can affect, so that it leaves all others as they are."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import closing
 from typing import Final

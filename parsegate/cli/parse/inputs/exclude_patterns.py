@@ -1,7 +1,5 @@
 """Decides what ``--exclude`` leaves out, and reports a pattern that seems to miss its target or to go beyond it."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

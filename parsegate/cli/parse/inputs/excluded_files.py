@@ -1,7 +1,5 @@
 """Relates the files that a run excludes to the jobs of earlier runs."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
@@ -58,5 +56,5 @@ def _hash_if_size_matches(path: str, sizes: Collection[int | None]) -> str | Non
         if not os.path.isfile(path) or os.path.getsize(path) not in sizes:
             return None
         return read_input(Input(path, path, path, path)).content
-    except (OSError, FileFailed):
+    except OSError, FileFailed:
         return None

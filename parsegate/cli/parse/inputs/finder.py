@@ -1,7 +1,5 @@
 """Expands the command's arguments into the documents to parse."""
 
-from __future__ import annotations
-
 import glob
 import os
 import posixpath

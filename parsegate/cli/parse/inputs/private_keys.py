@@ -1,7 +1,5 @@
 """Checks a command's files for private keys."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from typing import BinaryIO

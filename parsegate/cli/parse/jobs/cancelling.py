@@ -1,7 +1,5 @@
 """Finds the unfinished jobs of an output folder, and cancels jobs while that is free."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Cancels the waiting jobs that would upload a file which ``--mode local`` has just made local."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from domain.job.states import UNSENT, JobState

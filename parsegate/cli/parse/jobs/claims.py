@@ -1,7 +1,5 @@
 """Runs with the same input share its job. Each has a claim on it, and the last to withdraw cancels the job."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ plan has it, and a mistake costs a resubmission, which is free. People leave wor
 there a run withdraws only its output folder's jobs whose file it names, excludes or no longer finds.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Collection, Sequence

@@ -1,7 +1,5 @@
 """Cancels a run's unsent jobs at Ctrl-C, so that no later start of a server uploads them."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

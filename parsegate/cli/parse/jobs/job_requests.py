@@ -5,8 +5,6 @@ from the input, and the server remembers such a key for as long as it keeps the 
 was never recorded therefore returns the same job when it is repeated.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

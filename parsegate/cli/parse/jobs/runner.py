@@ -1,7 +1,5 @@
 """Runs the tasks, with a bounded number of jobs in flight and one request to poll them all."""
 
-from __future__ import annotations
-
 import queue
 import threading
 import time

@@ -4,8 +4,6 @@
 a file's earlier versions, and where the file was before its tree moved.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Mapping, Sequence
 

@@ -6,8 +6,6 @@ this guess passes it on to its namesakes alone, or else the guess would spread w
 An edited file stays local only if no other input has the gone file's name, since that may have been moved over it.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Collection, Iterator

@@ -1,7 +1,5 @@
 """Combines the reasons for which an input stays local, with the flags that lift some of them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ The output folder's record keeps later runs from submitting such an input withou
 deleted its document. The server keeps an earlier job from being uploaded by a retry or a redo, once that has the tag.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Connects a run's inputs and its output folder with `parsegate.cli.local_memory`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from functools import cache
 

@@ -3,8 +3,6 @@
 A fingerprint is a hash of the content, a space, and a hash of the file's extension and some request fields.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Compares the inputs with the output folder's record, to find what is left to do."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Collection, Iterator, Mapping, Sequence

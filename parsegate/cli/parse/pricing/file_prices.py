@@ -3,8 +3,6 @@
 Only a dry run with routing lowers it, by ``quote``'s estimate of the local pages.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Prices the documents that a run is about to submit."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections.abc import Iterator, Mapping, Sequence
@@ -365,7 +363,7 @@ def is_renewal_free(client: Client, job: Job, task: Task) -> bool:
         # A retry classifies the whole selection too, because a page's verdict depends on the other pages.
         easy = _quote_local_pages(client, task.input, task.fingerprints.page_ranges)
         now_hard = _kept_pages(client, job) - easy
-    except (OSError, APIError, ConnectionFailed):
+    except OSError, APIError, ConnectionFailed:
         return False  # One file must not end the run. If the server is lost, the next request shows that.
     return not now_hard
 

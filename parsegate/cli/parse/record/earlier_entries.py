@@ -3,8 +3,6 @@
 The sentences here are those that these versions stored. They must not follow today's wording.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Where the runs into an output folder found their inputs: the folders that they named, and the links on the way."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The record, kept in the output folder, of each input's job and of the files written for it."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """The lists of files that stay local, in an output folder's record."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

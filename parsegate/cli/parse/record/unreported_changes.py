@@ -1,7 +1,5 @@
 """The changes to an output folder that ``parse --json`` has not printed yet."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Names the files that stayed local by a guess, with the command that buys only them."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from itertools import accumulate

@@ -1,7 +1,5 @@
 """Prints the lines of ``parse --json``, from which an indexer learns what changed in the output folder."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

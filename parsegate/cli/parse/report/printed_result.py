@@ -3,8 +3,6 @@
 The run is an ordinary one into a temporary folder. Repeating it finds the same job, by its idempotency key.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Shows a run's progress: a line for each document, and a bar on a terminal."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import sys

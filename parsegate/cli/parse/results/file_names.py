@@ -1,7 +1,5 @@
 """Chooses output names, so that no two inputs share one and no existing file is in the way."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import posixpath

@@ -4,8 +4,6 @@ The folder may have the only copy of such a result, and another input may need i
 result is set aside before the run writes anything, under a hidden name with an entry of its own. That survives a crash.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import math

@@ -1,7 +1,5 @@
 """Refuses ``--prune`` where the run may not have seen the drive as it is."""
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from collections.abc import Sequence

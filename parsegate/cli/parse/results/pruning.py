@@ -1,7 +1,5 @@
 """Reports a run's stale results, and removes them for ``--prune``."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

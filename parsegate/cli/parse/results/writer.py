@@ -1,7 +1,5 @@
 """Writes a job's result to the output folder: atomically, and never over a file that the user wrote or edited."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import html

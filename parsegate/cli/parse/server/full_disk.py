@@ -1,7 +1,5 @@
 """Ends a run whose server cannot store files, as on a full disk, or start a parser. Every further file would fail."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 from collections.abc import Iterator, Mapping

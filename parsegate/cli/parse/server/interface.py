@@ -1,7 +1,5 @@
 """What a run can ask of its server, whichever process runs that."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 That server enforces only its own limit, so the command could spend more than it would alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds the server to parse with, or runs one for the duration of the command."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import itertools

@@ -1,7 +1,5 @@
 """The server that a command runs for itself. It continues every unfinished job in its database."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from contextlib import closing
 from dataclasses import asdict, dataclass, replace

@@ -1,7 +1,5 @@
 """The client's job, with what a run concludes from it by the server's rules, which the client cannot import."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Self

@@ -1,7 +1,5 @@
 """Find the lines that a page's bookmarks name."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Give headings their levels, so that those in the same style have the same one throughout a document."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from operator import eq
@@ -107,7 +105,7 @@ def _nearest_level(style: _Style, levels: Mapping[_Style, int]) -> int | None:
     same_size = [other for other in levels if other.negated_size == style.negated_size]
     if not same_size:
         return None
-    return levels[max(sorted(same_size), key=lambda other: sum(map(eq, style, other)))]
+    return levels[max(sorted(same_size), key=lambda other: sum(map(eq, style, other, strict=False)))]
 
 
 def _completed(style: _Style, same_size: set[_Style]) -> _Style:

@@ -1,7 +1,5 @@
 """Describe what sets a line apart from the main text of its page."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tell headings from the stationery that looks like them: headers, footers, letterheads and signatures."""
 
-from __future__ import annotations
-
 import re
 from itertools import zip_longest
 from typing import Final

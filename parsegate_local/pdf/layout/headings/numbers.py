@@ -1,7 +1,5 @@
 """Read the number of a heading, which shows its place in the outline."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from enum import IntEnum

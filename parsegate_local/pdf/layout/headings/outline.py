@@ -1,7 +1,5 @@
 """Give a page the headings and the levels that follow from its whole document."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from parsegate_local.pdf.layout.blocks import Block, Table

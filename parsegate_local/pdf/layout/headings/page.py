@@ -1,7 +1,5 @@
 """Hold the judged pieces of a page, and make its blocks from them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from itertools import groupby

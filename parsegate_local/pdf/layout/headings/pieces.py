@@ -1,7 +1,5 @@
 """Cut a block wherever a heading may begin or end, and describe the pieces."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Large or bold type is enough. Any other look, and the file's own tags, count only for a title that heads some text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from itertools import pairwise

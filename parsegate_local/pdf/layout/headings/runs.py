@@ -1,7 +1,5 @@
 """Judge headings that follow each other with no text between them: some are one title, and some are no heading."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from dataclasses import replace

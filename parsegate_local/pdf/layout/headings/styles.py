@@ -1,7 +1,5 @@
 """Find the headings that a page does not show by itself, because they are set like those of its document."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from enum import IntEnum, auto

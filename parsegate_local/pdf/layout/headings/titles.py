@@ -1,7 +1,5 @@
 """Find the title of a slide or a cover, which has little text to stand out from, or repeats like a running header."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

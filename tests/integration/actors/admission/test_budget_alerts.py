@@ -1,7 +1,5 @@
 """Budget threshold and exhaustion events are published once per window."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Budget enforcement and settlement on both databases, against the simulator."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Estimated documents from submission to settlement: headroom, tight budgets, truncation and spreadsheets."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import openpyxl

@@ -1,7 +1,5 @@
 """The provider is sent the reserved page limit, and possibly incomplete results are flagged."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Jobs are also reserved against the submitting token's budget, on every route."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Jobs waiting for budget: price changes, results that become reusable, and invalid page counts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

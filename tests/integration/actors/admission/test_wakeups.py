@@ -1,7 +1,5 @@
 """No wakeup is lost when budget or capacity is released during admission."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

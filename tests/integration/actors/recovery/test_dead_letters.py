@@ -1,7 +1,5 @@
 """Dead letters on a real RabbitMQ: listing, replaying, dropping, and recording dead submissions as failed jobs."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

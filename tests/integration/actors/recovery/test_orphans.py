@@ -1,7 +1,5 @@
 """Reconciliation when the provider's job list and the database disagree."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace

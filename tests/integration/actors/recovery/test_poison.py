@@ -1,7 +1,5 @@
 """Unexpected errors are counted. The fifth fails the job, unless it may have been billed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Batch polling through the provider's job list, and handling of orphan provider jobs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace

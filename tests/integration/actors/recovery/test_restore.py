@@ -1,7 +1,5 @@
 """Restoring an hour-old backup: jobs paid for since are found, and nothing is paid twice."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

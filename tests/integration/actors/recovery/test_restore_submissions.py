@@ -1,7 +1,5 @@
 """Submissions that differ after a restore from when they were paid for: uncounted, retried or under another id."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from datetime import timedelta
 from pathlib import Path

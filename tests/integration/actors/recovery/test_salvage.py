@@ -1,7 +1,5 @@
 """A result that was already paid for is fetched before paying for the document again."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Only one thread at a time reads a long provider list for in-doubt jobs, so the others keep processing documents."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The provider sends a webhook once, so its job id must be kept even if the message is postponed or lost."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

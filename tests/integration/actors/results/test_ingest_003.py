@@ -1,7 +1,5 @@
 """A signed "003" event changes a job only if it names the provider job that the job is waiting for."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from hashlib import sha256

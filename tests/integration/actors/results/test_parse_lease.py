@@ -1,7 +1,5 @@
 """A long local parse stays with one worker, and another takes it over when that worker stops or dies."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Provider cache hits, returned either as the earlier job or as a new job with zero cost."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from io import BytesIO
 from uuid import uuid4

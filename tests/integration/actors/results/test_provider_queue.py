@@ -1,7 +1,5 @@
 """Jobs that queue on a small plan, or run for hours, are not stuck."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

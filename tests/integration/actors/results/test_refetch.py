@@ -1,7 +1,5 @@
 """A lost result is refetched unchanged and at no cost. A deleted one is not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

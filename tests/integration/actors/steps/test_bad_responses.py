@@ -1,7 +1,5 @@
 """Repeated failures of the provider or a source: every job terminates and is paid for at most once."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Batches: atomic submission, totals, and one event when the last job finishes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

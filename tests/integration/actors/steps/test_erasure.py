@@ -1,7 +1,5 @@
 """Deleting documents on request and by retention: locally, at the provider, and with unsettled costs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import timedelta

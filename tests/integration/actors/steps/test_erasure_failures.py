@@ -1,7 +1,5 @@
 """Deletion at an unreliable provider: every resource is eventually removed or recorded as given up."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta

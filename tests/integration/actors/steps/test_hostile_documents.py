@@ -1,7 +1,5 @@
 """A hostile document or a slow source affects only its own job."""
 
-from __future__ import annotations
-
 import io
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence

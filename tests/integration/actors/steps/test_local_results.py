@@ -1,7 +1,5 @@
 """A local parse stores items like the provider's, follows the job's options, and stops if it is cancelled."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Each event is published to the exchange exactly once, even with duplicate messages or outages."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Failed provider jobs and rejected requests: their cost, their error messages and their effect on circuit breakers."""
 
-from __future__ import annotations
-
 import pytest
 
 from domain.job.states import JobState

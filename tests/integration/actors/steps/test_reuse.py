@@ -1,7 +1,5 @@
 """The same bytes with the same options are paid for once. Later submissions get a copy of the result."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

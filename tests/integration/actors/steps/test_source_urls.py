@@ -1,7 +1,5 @@
 """Source URLs: redirects, each checked by the address guard, and the file names taken from URLs."""
 
-from __future__ import annotations
-
 import traceback
 from dataclasses import replace
 from uuid import uuid4

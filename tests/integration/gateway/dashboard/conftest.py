@@ -1,7 +1,5 @@
 """Logged-in sessions on a gateway whose clock stands still."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack
 from uuid import uuid4

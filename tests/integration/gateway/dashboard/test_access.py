@@ -1,7 +1,5 @@
 """The dashboard over HTTP: login, session lifetime, security headers and forms."""
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Iterator

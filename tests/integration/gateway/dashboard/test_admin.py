@@ -1,7 +1,5 @@
 """The forms for budgets, tokens and deliveries."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from html import unescape

@@ -1,7 +1,5 @@
 """The home page and the navigation: what each token sees, and where each link leads."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from html import unescape

@@ -1,7 +1,5 @@
 """Actions on many jobs, and uploads of several files."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 from uuid import uuid4

@@ -1,7 +1,5 @@
 """The dashboard's spending figures match the ledger and respect each viewer's scope, on both databases."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

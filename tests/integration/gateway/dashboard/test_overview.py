@@ -1,7 +1,5 @@
 """The overview: its figures are those of ``/v1/usage``, and each token sees only its own."""
 
-from __future__ import annotations
-
 import csv
 import re
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Dashboard job and service pages: each form either applies its change or shows an error."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from datetime import timedelta

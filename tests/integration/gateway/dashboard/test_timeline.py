@@ -1,7 +1,5 @@
 """The dashboard's job timeline lists every event and its source."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from uuid import uuid4

@@ -1,7 +1,5 @@
 """The LlamaCloud API with an exhausted budget: a provider-style 402, or a deferred job."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

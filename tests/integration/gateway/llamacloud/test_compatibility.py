@@ -1,7 +1,5 @@
 """docs/compatibility.md against the gateway and the installed SDK. test_reader.py runs the real reader."""
 
-from __future__ import annotations
-
 import inspect
 import re
 

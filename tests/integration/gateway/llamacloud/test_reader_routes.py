@@ -1,7 +1,5 @@
 """The v1 routes, called as LlamaIndex's reader calls them, with real actors and the simulator behind them."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from datetime import timedelta

@@ -4,8 +4,6 @@ Parsegate runs in real mode with the simulator as its provider. The simulator's 
 simulator-only settings.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 from collections import Counter

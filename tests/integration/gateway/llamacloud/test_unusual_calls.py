@@ -1,7 +1,5 @@
 """The LlamaCloud API with requests the official SDK never sends, and with structured results."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``POST .../cancel`` and ``.../retry``: permissions, responses and enqueued messages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from uuid import UUID, uuid4

@@ -1,7 +1,5 @@
 """``/v1/batches``: validation, responses and access control."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """``/v1/budget``: limits, access control, and waking deferred jobs after an increase."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Submitting documents over HTTP, by upload or URL, with idempotent retries."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """``/v1/drifts``: listing billing discrepancies and resolving them manually."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """``DELETE /v1/documents/{job_id}`` and ``.../erasure``: permissions, responses and immediate file removal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from uuid import UUID, uuid4

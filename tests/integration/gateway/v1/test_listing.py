@@ -1,7 +1,5 @@
 """``GET /v1/documents``: filters, search and stable pagination."""
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64encode
 from collections.abc import Iterator
 from datetime import timedelta

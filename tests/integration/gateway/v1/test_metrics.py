@@ -1,7 +1,5 @@
 """`/metrics`, read as Prometheus reads it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from uuid import UUID, uuid4
 

@@ -1,7 +1,5 @@
 """Authentication, mode switching, health checks and common response formats."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """A job's progress as server-sent events: nothing is missed, and the stream ends with the job."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """``POST /v1/quote``: what documents would cost, and when they could start; nothing is stored or paid."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Re-parsing mock results with the provider, per-job modes, and provider status in `/v1/mode`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Reading results as Markdown, text or JSON, and the errors when there is no result."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from uuid import UUID

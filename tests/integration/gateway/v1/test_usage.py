@@ -1,7 +1,5 @@
 """``GET /v1/usage``: settled spend, tenant visibility and CSV formula escaping."""
 
-from __future__ import annotations
-
 import csv
 import io
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Each simulator fault at rate 1: the response the caller sees and the resulting provider state."""
 
-from __future__ import annotations
-
 import json
 import re
 import socket

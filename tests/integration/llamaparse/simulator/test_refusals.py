@@ -1,7 +1,5 @@
 """Rejected requests and unreadable documents, as reported by the official SDK's typed errors."""
 
-from __future__ import annotations
-
 import io
 import zipfile
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Checks the simulator with the unmodified official SDK, one test for each known provider behaviour."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Simulated provider webhooks: event subscriptions, both body formats, signatures and retries."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from itertools import pairwise

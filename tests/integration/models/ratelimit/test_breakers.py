@@ -1,7 +1,5 @@
 """Circuit breakers during provider outages, with a rejected API key and with exhausted credits."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The rate limiter in a real Dramatiq worker. Waiting is not a failure, and a failing limiter blocks all calls."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from dataclasses import replace

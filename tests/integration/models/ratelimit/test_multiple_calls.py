@@ -1,7 +1,5 @@
 """Rate limiting when a message makes several calls, waits repeatedly or hits a local error."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Setting, showing and resetting rate limit overrides at runtime, over HTTP and from the command line."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

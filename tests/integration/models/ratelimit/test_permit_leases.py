@@ -1,7 +1,5 @@
 """The permits of a killed process expire soon. Those of a live process count for as long as its calls last."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Reading the calls in a rate limit window from the database."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from uuid import uuid4

@@ -1,7 +1,5 @@
 """Every job still gets the provider reads it needs under a low read limit or a long poll interval."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path

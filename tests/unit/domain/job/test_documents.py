@@ -1,7 +1,5 @@
 """Parsed documents: pages, joined text and the stored format."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The work key that identifies duplicate submissions."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 from uuid import UUID

@@ -1,7 +1,5 @@
 """Options are checked against the provider's documented ranges, and paid ones are priced at their ceiling."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Any, get_args
 

@@ -1,7 +1,5 @@
 """The allowed job state transitions."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """Submissions: validation, fingerprints and storage paths."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 

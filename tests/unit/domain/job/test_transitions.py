@@ -1,7 +1,5 @@
 """The lifecycle's rules as a table: every event in every situation that a job can be in."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

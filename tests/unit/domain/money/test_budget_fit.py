@@ -1,7 +1,5 @@
 """Budget projection: which documents fit now, when the rest could start, and which never fit."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Budget keys, the budgets that apply to a submission, and limit parsing."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from uuid import UUID

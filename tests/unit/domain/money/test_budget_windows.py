@@ -1,7 +1,5 @@
 """Daily and monthly budget windows across daylight saving changes, including a skipped or repeated midnight."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 

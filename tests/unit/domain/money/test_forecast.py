@@ -1,7 +1,5 @@
 """Spending forecast: it works with little data, blends daily and weekly rates, and never falls below spending."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from math import sqrt
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """Dated price lists, overrides from settings, and their validation."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime
 from decimal import Decimal
 

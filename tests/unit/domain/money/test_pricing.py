@@ -1,7 +1,5 @@
 """A quote is an upper bound: the highest price the options can reach. Options that can't be priced are rejected."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Settlement amounts and billing discrepancies."""
 
-from __future__ import annotations
-
 import pytest
 
 from domain.money.amounts import Millicredits

@@ -1,7 +1,5 @@
 """How pages are written and joined for the reader."""
 
-from __future__ import annotations
-
 import pytest
 
 from domain.job.documents import ParsedPage

@@ -1,7 +1,5 @@
 """Dead letters: where the reason comes from, and how they are redacted for display."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Outgoing CloudEvents."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from uuid import UUID, uuid4, uuid5
 

@@ -1,7 +1,5 @@
 """Message validation: a queue accepts only well-formed messages for its own actors."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from typing import Any, get_args

@@ -1,7 +1,5 @@
 """Sealed values can be decrypted only with the right key and purpose."""
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from hashlib import blake2b
 

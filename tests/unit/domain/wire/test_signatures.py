@@ -1,7 +1,5 @@
 """Webhook signatures: secret derivation is a public contract, and only an exact signature verifies."""
 
-from __future__ import annotations
-
 import hmac
 from base64 import b64decode
 from collections.abc import Callable, Sequence

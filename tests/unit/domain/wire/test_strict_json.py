@@ -1,7 +1,5 @@
 """Strict JSON: input that parsers could disagree on is rejected, and output is always parseable."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Parsing of "003" pipeline events: all historical formats are accepted, and bad input raises only Malformed003."""
 
-from __future__ import annotations
-
 import json
 from hashlib import sha256
 from typing import Any

@@ -1,7 +1,5 @@
 """The simulator's document reader: type detection, pagination, and rejection of hostile files."""
 
-from __future__ import annotations
-
 import zipfile
 from contextlib import suppress
 from pathlib import Path

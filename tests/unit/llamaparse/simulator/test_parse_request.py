@@ -1,7 +1,5 @@
 """Simulator parse requests: page selection, fingerprints, auto mode rules and seeded faults."""
 
-from __future__ import annotations
-
 from typing import Any, get_args
 
 import pytest

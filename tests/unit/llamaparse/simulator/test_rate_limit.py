@@ -1,7 +1,5 @@
 """The sliding window is exact: never more than the limit in any window, and never less than it allows."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 

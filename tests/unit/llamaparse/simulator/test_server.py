@@ -1,7 +1,5 @@
 """The simulator as a server: startup, shutdown and temporary file cleanup."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
