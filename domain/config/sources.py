@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 from dotenv import dotenv_values
 from dotenv.parser import parse_stream
 
+from domain.config.missing_files import is_missing
 from domain.errors import BadSetting
 
 PREFIX: Final = "PARSEGATE_"
@@ -65,9 +66,9 @@ def read_dotenv(path: Path, *, keeps_home: bool = False) -> dict[str, str]:
     Raises:
         BadSetting: the path is not a readable text file, or a line has a syntax error.
     """
-    if not path.exists():
+    if is_missing(path):
         return {}
-    if not path.is_file():
+    if path.exists() and not path.is_file():
         kind = "a directory" if path.is_dir() else "not a regular file"
         raise BadSetting(f"cannot read settings from {path}: it is {kind}; rename it or run from another directory")
     try:

@@ -14,6 +14,7 @@ from uuid import uuid4
 
 from peewee import chunked
 
+from domain.config.missing_files import is_missing
 from domain.errors import NotFound, StoreUnavailable
 from domain.job.states import JobState
 from models.importing.errors import CannotImport
@@ -176,7 +177,7 @@ def _walk(folder: Path) -> Iterator[str]:
         raise error
 
     for top in (folder / FILES, folder / STAGING):
-        if not top.exists():
+        if is_missing(top):
             continue
         for parent, _, names in os.walk(top, onerror=fail, followlinks=True):
             prefix = os.path.relpath(parent, folder)

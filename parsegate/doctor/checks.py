@@ -13,6 +13,7 @@ import peewee
 import psycopg
 
 import parsegate_client
+from domain.config.missing_files import is_missing
 from domain.config.proxies import Proxies
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE, read_dotenv, redact_url
 from domain.errors import ADD_CREDITS, NO_CREDITS, BadSetting, ParsegateError, StoreUnavailable
@@ -281,7 +282,7 @@ def _check_secret_key(settings: Settings) -> Finding:
         return Finding("secret key", False, "PARSEGATE_SECRET_KEY is repetitive and easy to guess.", fix)
     if settings.secret_key:
         return Finding("secret key", True, f"from PARSEGATE_SECRET_KEY ({len(settings.secret_key)} active)")
-    if path.exists():
+    if not is_missing(path):
         note = "" if settings.amqp_url is None else "; processes other than 'up' need it in PARSEGATE_SECRET_KEY"
         return run_check("secret key", lambda: f"from {path} ({len(read_secret_keys(path))} active){note}", "")
     if settings.amqp_url is None:

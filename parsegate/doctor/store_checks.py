@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from pathlib import Path
 
+from domain.config.missing_files import is_missing
 from domain.config.sources import redact_url
 from domain.errors import ParsegateError, StoreUnavailable
 from domain.settings import Settings
@@ -49,7 +50,7 @@ def _check_writable(settings: Settings) -> str:
     url = store_url(settings)
     folder = Path(url.removeprefix("file://"))
     display_url = redact_url(url)
-    if ("://" not in url or url.startswith("file://")) and not folder.exists():
+    if ("://" not in url or url.startswith("file://")) and is_missing(folder):
         return f"{display_url} will be created at the first start"
     problem = find_write_problem(Store(url, spool=settings.data_dir), database_url(settings))
     if problem is not None:

@@ -11,6 +11,7 @@ from typing import Final, TextIO
 
 from pydantic import SecretStr
 
+from domain.config.missing_files import is_missing
 from domain.config.sources import LOCK_FILE, SECRET_KEY_FILE, moved_note
 from domain.config.trial_locations import sqlite_path
 from domain.errors import BadSetting, StoreUnavailable
@@ -46,7 +47,7 @@ def with_secret_key(settings: Settings) -> Settings:
     if settings.secret_key:
         return settings
     path = settings.data_dir / SECRET_KEY_FILE
-    if not path.exists():
+    if is_missing(path):
         write_private(path, secrets.token_hex(32))
     keys = tuple(SecretStr(key) for key in read_secret_keys(path))
     return settings.model_copy(update={"secret_key": keys})
@@ -70,10 +71,16 @@ def read_secret_keys(path: Path) -> tuple[str, ...]:
 
 def database_exists(url: str) -> bool:
     """False for a SQLite database whose file does not exist. Raises `BadSetting` if its folder cannot be read."""
+    if not url.startswith("sqlite:"):
+        return True
+    path = sqlite_path(url)
+    if is_missing(path):
+        return False
     try:
-        return not url.startswith("sqlite:") or sqlite_path(url).exists()
+        path.stat()
     except OSError as error:
-        raise BadSetting(f"Cannot open the database {sqlite_path(url)}: {error.strerror}.") from None
+        raise BadSetting(f"Cannot open the database {path}: {error.strerror}.") from None
+    return True
 
 
 def check_not_moved(url: str) -> None:

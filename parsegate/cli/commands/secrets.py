@@ -8,6 +8,7 @@ from uuid import UUID
 
 import click
 
+from domain.config.missing_files import is_missing
 from domain.config.sources import SECRET_KEY_FILE
 from domain.errors import BadSetting, ParsegateError, RequestRejected
 from domain.job.id_prefix import describe_no_single_match, id_range
@@ -251,6 +252,6 @@ def _active_keys(settings: Settings) -> Sequence[str]:
 
 def _key_file(settings: Settings) -> Path:
     path = settings.data_dir / SECRET_KEY_FILE
-    if not path.exists():
+    if is_missing(path):
         raise BadSetting(f"PARSEGATE_SECRET_KEY is not set and {path} does not exist. Set it, or PARSEGATE_DATA_DIR.")
     return path

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from pathlib import Path
 
+from domain.config.missing_files import is_missing
 from domain.config.sources import SECRET_KEY_FILE
 from domain.errors import BadSetting
 from domain.settings import Settings
@@ -57,6 +58,6 @@ def _active_keys(settings: Settings) -> Sequence[bytes]:
 
 def _stored_keys(folder: Path) -> Sequence[bytes]:
     path = folder / SECRET_KEY_FILE
-    if not path.exists():
+    if is_missing(path):
         return []
     return [bytes.fromhex(key) for key in read_secret_keys(path)]

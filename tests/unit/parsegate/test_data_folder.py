@@ -16,6 +16,6 @@ def test_another_users_data_folder_gets_a_clear_error(check, tmp_path, monkeypat
 
     # File modes do not stop root, who may run the tests.
     with monkeypatch.context() as patch:
-        patch.setattr(Path, "exists", forbid)
+        patch.setattr(Path, "stat", forbid)
         with pytest.raises(BadSetting, match=r"Cannot open the database .*parsegate\.db: Permission denied"):
             check(f"sqlite:///{tmp_path}/parsegate.db")
