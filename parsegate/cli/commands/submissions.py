@@ -81,12 +81,7 @@ def plan_submissions(
         if not dry_run:
             places.make([], named)
             choices.list_contents(hashes)
-            is_lost = home.has_failed_to_write
-            _note(
-                notes.describe_reach(is_own=True, has_output_folder=False)
-                if is_lost
-                else notes.describe_made(places.made)
-            )
+            _note_places(places, home)
         return SubmissionPlan(mode, [FileSubmission(path, shared) for path in files])
     known = choices.find(named)
     _tag_placed(named, places, choices, known, shared)
@@ -105,6 +100,13 @@ def plan_submissions(
     if mode.uploads_local and not status["simulator"]:
         return SubmissionPlan(mode, submissions, partial(choices.end, untagged))
     return SubmissionPlan(mode, submissions)
+
+
+def _note_places(places: Places, home: HomeLog) -> None:
+    if home.has_failed_to_write:
+        _note(notes.describe_reach(is_own=True, has_output_folder=False))
+    elif places.made:
+        _note(notes.describe_made(places.made))
 
 
 def _tag_placed(

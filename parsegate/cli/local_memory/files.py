@@ -1,11 +1,14 @@
 """A command's files, as the choices and the places know them."""
 
 import os
+import re
 from functools import cache
 from typing import Final, NamedTuple
 
 URL_SOURCE: Final = "url:"
 """Followed by the hash of a URL, this stands for the URL's content."""
+_DESCRIPTOR: Final = re.compile(r"/dev/stdin|/(dev|proc/[^/]+)/fd/\d+")
+"""Such a path stands for another file in each command."""
 
 
 class File(NamedTuple):
@@ -35,6 +38,8 @@ class Spelling:
         paths = [f"{one}/{name}" for one in self._folders(folder or ("/" if path.startswith("/") else "."))]
         if os.path.islink(path):
             paths.append(os.path.realpath(path))
+        if _DESCRIPTOR.fullmatch(paths[0]):
+            return tuple(one for one in paths if not _DESCRIPTOR.fullmatch(one) and os.path.isfile(one))
         return tuple(paths)
 
 

@@ -1,5 +1,6 @@
 """``--mode local`` covers a file's later versions, in any output folder, but not a folder's later files."""
 
+import os
 import shutil
 from pathlib import Path
 
@@ -150,3 +151,18 @@ def test_a_moved_file_that_a_run_has_seen_stays_local_when_it_is_edited(own_site
     own_site.command("parse", "in/wages.pdf")
 
     own_site.assert_nothing_was_sent()
+
+
+@pytest.mark.parametrize("flag", [LOCAL, "--tag=local-only"])
+def test_a_redirected_file_is_remembered_by_its_own_path_and_not_by_its_descriptor(own_site, flag):
+    write("private.pdf")
+    public = write("public.pdf")
+    with open("private.pdf", "rb") as redirected, open("public.pdf", "rb") as other:
+        name = f"/dev/fd/{redirected.fileno()}"
+        own_site.command("submit", name, flag)
+        os.dup2(other.fileno(), redirected.fileno())
+        own_site.command("submit", name)
+    write("private.pdf")
+    own_site.command("submit", "private.pdf")
+
+    own_site.assert_bought(public)
