@@ -10,6 +10,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
+from domain.config.missing_files import is_missing
 from domain.errors import StoreUnavailable
 from parsegate.cli.local_memory.log import SCHEMA, LocalLog, Mark, path_key
 from parsegate.runtime.home_notes import find_notes_folder, locked_note, open_private
@@ -23,7 +24,7 @@ _SHA256: Final = re.compile(r"[0-9a-f]{64}")
 
 
 class HomeLog(LocalLog):
-    """A home directory that is missing or cannot be written stops nothing.
+    """A home directory that is missing, or cannot be entered or written, stops nothing.
 
     A log that exists but cannot be read raises `StoreUnavailable`, because a run without it could upload its files.
 
@@ -58,7 +59,7 @@ class HomeLog(LocalLog):
             return set() if note is None else set(filter(_SHA256.fullmatch, note.read().split()))
 
     def _select(self, statement: str, *values: object) -> list[Any]:
-        if self._path is None or not os.path.isfile(self._path):
+        if self._path is None or not self._path.parent.is_dir() or is_missing(self._path):
             return []
         try:
             with closing(sqlite3.connect(self._path, timeout=LOCK_TIMEOUT_S)) as database:
