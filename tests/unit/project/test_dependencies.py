@@ -46,7 +46,7 @@ def test_imports_and_declarations_agree():
 
 
 def test_adlfs_is_new_enough_to_rewrite_the_mark_without_deleting_it():
-    assert list(OPTIONAL["adlfs"].specifier.filter(["2024.7.0", "2024.12.0"])) == ["2024.12.0"]
+    assert list(OPTIONAL["adlfs"].specifier.filter(["2024.7.0", "2026.8.0"])) == ["2026.8.0"]
 
 
 def test_every_dependency_has_a_lower_bound():
