@@ -44,6 +44,7 @@ def rich_reader():
 
 
 def synchronous():
+    asyncio.set_event_loop(asyncio.new_event_loop())  # as docs/compatibility.md advises
     parser = rich_reader()
     results, job = parser.get_json_result(RICH), rich_reader().parse(RICH)
     return {

@@ -348,7 +348,7 @@ def test_a_warning_names_a_withdrawn_file_that_the_provider_has(history, site, c
     advance_until(history, has_uploaded_file if is_uploaded else is_in(site, "reserved"))
     output = site.run(*command).output
     assert ("b.pdf", "cancelled") in states(site)
-    assert bool(re.search(r"^warning +b.pdf: .*uploaded", output, re.MULTILINE)) == is_uploaded
+    assert bool(re.search(r"^warning +b.pdf: .*may have it", output, re.MULTILINE)) == is_uploaded
 
 
 @running_server

@@ -6,6 +6,7 @@ from models.money import ledger_check
 from tests.support.database import KINDS
 from tests.support.provider.proxy import PARSE, provider_proxy
 from tests.support.serving_site import site_of
+from tests.support.time_zone import noon_zone
 
 
 @pytest.fixture
@@ -24,7 +25,7 @@ def site(request, simulator, hooks, asked, tmp_path):
 
     with (
         provider_proxy(simulator.base_url, before, hooks.after) as url,
-        site_of(simulator, tmp_path, url, request.param) as built,
+        site_of(simulator, tmp_path, url, request.param, PARSEGATE_BUDGET_TIMEZONE=noon_zone()) as built,
     ):
         yield built
         assert ledger_check.find_ledger_inconsistencies() == []
