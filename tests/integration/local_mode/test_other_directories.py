@@ -166,7 +166,8 @@ def test_a_redo_or_a_retry_leaves_a_listed_file_local(own_site, command):
 
 def test_a_log_that_cannot_be_written_stops_nothing_and_is_reported(own_site, listed):
     write("in/a.pdf")
-    listed.mkdir(parents=True)
+    listed.parent.mkdir(parents=True)
+    listed.symlink_to("missing/local.db")
     assert "only runs into this output folder" in own_site.parse("--mode=local").output
     shutil.rmtree("state")
     Path("state").write_text("Not a folder.")
