@@ -26,9 +26,10 @@ EXAMPLES = ROOT / "examples"
 NODE = Path(playwright.__file__).parent / "driver" / "node"
 """Playwright brings its own."""
 IN_ONE_PIECE = """
-import os, sys
+import asyncio, os, sys
 from llama_parse import LlamaParse
 
+asyncio.set_event_loop(asyncio.new_event_loop())  # as docs/compatibility.md advises
 done = LlamaParse(api_key=os.environ["PARSEGATE_TOKEN"], base_url=os.environ["PARSEGATE_URL"]).parse(sys.argv[1])
 for text in (done.get_markdown(), done.get_text(), done.get_json()["pages"][0]["md"]):
     assert sys.argv[2] in text, text
