@@ -2,6 +2,7 @@
 
 from contextlib import ExitStack
 from hashlib import sha256
+from unittest.mock import ANY
 from uuid import UUID
 
 import pytest
@@ -104,6 +105,11 @@ def test_copy_of_the_users_own_job_names_it(office, user):
     assert first["job_id"] in str(copy["history"])
 
 
+def findings(caller, **fields):
+    """The fields of a search that tell anything about a file."""
+    return {name: value for name, value in search(caller, **fields).items() if value and name != "answered_at"}
+
+
 def test_search_gives_only_the_hash_or_url_of_a_colleagues_tagged_document(office, user):
     content = office.pdf(1)
     digest, url = sha256(content).hexdigest(), f"{ANYWHERE}/secret.pdf"
@@ -116,12 +122,12 @@ def test_search_gives_only_the_hash_or_url_of_a_colleagues_tagged_document(offic
     for caller in (alice, user(None)):
         assert {document["job_id"] for document in search(caller, sha256=[digest])["documents"]} == set(tagged)
     for stranger in (user("bob", is_private=True), user("bob", tenant="globex")):
-        assert search(stranger, sha256=[digest], source_urls=[url]) == {"documents": [], "kept_local": []}
+        assert not findings(stranger, sha256=[digest], source_urls=[url])
 
 
 def test_search_finds_a_colleagues_choice_of_local_mode_unless_the_token_is_private(office, user):
     content = office.pdf(1)
     digest = sha256(content).hexdigest()
     user("alice").parse(content, mode="mock")
-    assert search(user("bob"), sha256=[digest]) == {"documents": [], "kept_local": [digest]}
-    assert search(user("bob", is_private=True), sha256=[digest])["kept_local"] == []
+    assert findings(user("bob"), sha256=[digest]) == {"kept_local": [digest], "chosen_at": {digest: ANY}}
+    assert not findings(user("bob", is_private=True), sha256=[digest])
