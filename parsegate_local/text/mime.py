@@ -25,6 +25,7 @@ _OTHER_LINE: Final = re.compile(rb"^(?![ \t]*+[A-Za-z0-9+/=]*+[ \t\r]*+$)", re.M
 _BASE64_PIECE: Final = re.compile(rb"[A-Za-z0-9+/]++={0,2}")
 _NOT_BASE64: Final = _BASE64_PIECE.sub(b"", bytes(range(256)))
 """Every byte that is no letter of Base64, including the padding."""
+_LETTERS_AND_PADDING: Final = re.compile(rb"(?P<letters>[^=]*+)(?P<padding>[^A-Za-z0-9+/]*+)")
 _WORDS: Final = re.compile(rb"(?:[A-Z]?[a-z]++)+\d*")
 _SIGN_OF_BASE64: Final = re.compile(rb"^[ \t]*+[A-Za-z0-9+/]{20}|^[^?\n]*[A-Za-z0-9+/]==?\r?$", re.M)
 """A line that starts with no ordinary word, or ends with padding and is no link. A list's footer has neither."""
@@ -137,7 +138,7 @@ def _is_words(lines: bytes) -> bool:
 
 
 def _decode_base64(raw: bytes) -> bytes:
-    """Decode Base64 that may have been encoded in pieces. The library stops at the padding of the first."""
+    """Decode Base64 that may have been encoded in pieces, each with its own padding."""
     first_piece, _, rest = raw.partition(b"=")
     other_line = _OTHER_LINE.search(rest)
     end = other_line.start() if other_line else len(rest)
@@ -157,10 +158,21 @@ def _decode_base64(raw: bytes) -> bytes:
 def _decode_first_piece(raw: bytes) -> bytes:
     """Decode up to the first padding, and skip other characters. What cannot be decoded stays, with a warning."""
     try:
-        return binascii.a2b_base64(raw + b"==")
+        return binascii.a2b_base64(_up_to_padding(raw) + b"==")
     except binascii.Error:
         _note_damaged_base64()
         return raw
+
+
+def _up_to_padding(raw: bytes) -> bytes:
+    """Cut Base64 after the first equals signs that complete a group of four. The library would read on."""
+    letters = 0
+    for piece in _LETTERS_AND_PADDING.finditer(raw):
+        letters += len(piece["letters"].translate(None, _NOT_BASE64))
+        missing = -letters % 4
+        if missing in (1, 2) and piece["padding"].count(b"=") >= missing:
+            return raw[: piece.end()]
+    return raw
 
 
 def _note_damaged_base64() -> None:

@@ -140,6 +140,6 @@ def test_rtf_pages_ignore_markup_and_pictures(tmp_path):
     assert texts(read(tmp_path / "a.rtf", source)) == ["one", "café"]
 
 
-def test_rtf_escapes_give_whole_characters_or_a_reason(tmp_path):
+def test_rtf_escapes_give_whole_characters(tmp_path):
     assert texts(read(tmp_path / "a.rtf", r"{\rtf1 \u-10179?\u-8704?}")) == ["\N{GRINNING FACE}"]
-    assert reason(tmp_path / "a.rtf", r"{\rtf1 \u9999999999?}") == "UNSUPPORTED_FILE_TYPE"
+    assert texts(read(tmp_path / "a.rtf", r"{\rtf1 \u9999999999?}")) == ["\N{REPLACEMENT CHARACTER}"]
