@@ -67,7 +67,8 @@ class HomeLog(LocalLog):
                 return database.execute(statement, values).fetchall() if has_tables else []
         except sqlite3.Error as error:
             raise StoreUnavailable(
-                f"Cannot read {self._path}, which lists the files that stay local: {error}. Restore it. "
+                f"Cannot read {self._path}, which lists the files that stay local: {error}. "
+                "Give your account access to it and its folder, or restore it if it is damaged. "
                 "If you remove it instead, only your output folders and servers still know of those files."
             ) from error
 
