@@ -78,7 +78,7 @@ def test_a_long_name_leaves_room_for_a_receiver(visit):
     seed_activity()
     page = visit.log_in()
     page.goto(f"{visit.gateway.url}/dashboard/deliveries")
-    document, receiver = (page.locator(f"[data-label={name}]").first for name in ("Document", "Receiver"))
+    document, receiver = (page.locator(f"[data-label={name}]").first for name in ("About", "Receiver"))
     assert receiver.bounding_box()["width"] > document.bounding_box()["width"]
 
 
