@@ -54,7 +54,9 @@ def python_with(name: str, *locks: Path) -> str:
         _run(folder, sys.executable, "-m", "venv", "--without-pip", ".")
         pip = (sys.executable, "-m", "pip", "--python", str(folder / "bin" / "python"))
         requirements = [f"--requirement={lock}" for lock in locks]
-        _run(folder, *pip, "install", "--no-input", "--no-compile", "--no-deps", "--require-hashes", *requirements)
+        # Open WebUI refuses any Python after 3.12. The tests run only its loaders, which work on newer ones.
+        options = ("--no-input", "--no-compile", "--no-deps", "--require-hashes", "--ignore-requires-python")
+        _run(folder, *pip, "install", *options, *requirements)
 
     return str(install_once(INSTALLED / name, locks, install) / "bin" / "python")
 
