@@ -1,6 +1,5 @@
 """Fixtures shared by the integration tests."""
 
-import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,10 +15,9 @@ from tests.support.world import World, world_of
 @pytest.fixture
 def simulator() -> Iterator[RunningSimulator]:
     """A fast simulator with rate limits high enough not to matter."""
-    running = serve(SimulatorSettings(latency_s=0.01, late_create_s=0.3, parse_limit="500/1", upload_limit="500/1"))
-    yield running
-    # Shutdown takes a moment, so do it in the background.
-    threading.Thread(target=running.stop).start()
+    settings = SimulatorSettings(latency_s=0.01, late_create_s=0.3, parse_limit="500/1", upload_limit="500/1")
+    with serve(settings) as running:
+        yield running
 
 
 @pytest.fixture

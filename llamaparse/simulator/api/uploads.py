@@ -1,12 +1,15 @@
 """Multipart bodies, spooled to disk while they arrive."""
 
+from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from typing import Final
 
 import falcon
 import falcon.asgi
-from falcon.asgi.multipart import BodyPart
+from falcon.asgi.multipart import BodyPart, MultipartForm
+from falcon.asgi.reader import BufferedReader
 from falcon.errors import DelimiterError
+from falcon.media.multipart import MultipartFormHandler
 
 from llamaparse.simulator.errors import ApiError, validation_error
 from llamaparse.simulator.provider.files import FileStore, FileTooLarge, SpooledFile
@@ -45,7 +48,7 @@ async def read_form(req: falcon.asgi.Request, store: FileStore, max_file_bytes: 
     files: list[tuple[str, SpooledFile]] = []
     complete = False
     try:
-        async for part in await req.get_media():
+        async for part in _parts(req):
             if part.name == "file" and not files:
                 files.append((_base_name(part), await store.spool(part.stream)))
             else:
@@ -63,6 +66,20 @@ async def read_form(req: falcon.asgi.Request, store: FileStore, max_file_bytes: 
         raise _no_file_error()
     filename, file = files[0]
     return Form(fields, file, filename)
+
+
+async def _parts(req: falcon.asgi.Request) -> AsyncIterator[BodyPart]:
+    """Yield a form's parts, and read the body to its end.
+
+    `req.get_media` stops at the last boundary, which leaves its reader to the garbage collector. Python warns if that
+    runs while the event loop closes.
+    """
+    reader = BufferedReader(req.stream)
+    form = await MultipartFormHandler().deserialize_async(reader, req.content_type, req.content_length)
+    assert isinstance(form, MultipartForm)
+    async for part in form:
+        yield part
+    await reader.exhaust()
 
 
 def _base_name(part: BodyPart) -> str:

@@ -136,6 +136,26 @@ def test_app_runs_as_a_plain_asgi_app() -> None:
     assert asyncio.run(status()) == 200
 
 
+def test_an_upload_leaves_no_unfinished_reader() -> None:
+    """The garbage collector would close it, and Python warns if that happens while the event loop closes."""
+
+    async def unfinished() -> list[str]:
+        started = []
+        sys.set_asyncgen_hooks(firstiter=started.append)  # The loop restores the hooks when it stops.
+        simulator = create_simulator(SimulatorSettings())
+        transport = httpx.ASGITransport(simulator.app)
+        headers = {"Authorization": "Bearer llx-a"}
+        async with httpx.AsyncClient(transport=transport, base_url="http://sim", headers=headers) as client:
+            answer = await client.post("/api/v1/beta/files", files={"file": ("a.txt", b"a")}, data={"purpose": "parse"})
+        answer.raise_for_status()
+        await simulator.close()
+        readers = [generator for generator in started if generator.__name__ == "_iter_normalized"]
+        assert readers
+        return [reader.__qualname__ for reader in readers if reader.ag_suspended]
+
+    assert asyncio.run(unfinished()) == []
+
+
 def test_a_file_that_grows_too_large_is_not_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     store = FileStore(SimulatorSettings(max_file_mb=1))
