@@ -22,6 +22,7 @@ from parsegate_local.text.mailbox import has_message, header_block, is_deleted, 
 from parsegate_local.text.mime import attached_message, decode_payload, message_from_bytes, salvage_payload, subparts
 from parsegate_local.web.linked_files import LinkedFiles, resolve
 from parsegate_local.web.reader import html_page
+from parsegate_local.writing import markdown_writer
 from parsegate_local.writing.clean_text import clean
 from parsegate_local.writing.plain_text import text_page
 
@@ -39,7 +40,8 @@ _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", 
 _ENCODED_WORDS: Final = re.compile(r"=\?[^?\s]+\?[bq]\?[^?]*\?=(?:\s*=\?[^?\s]+\?[bq]\?[^?]*\?=)*", re.I)
 _FLOWED_LINE: Final = re.compile(r"^(?!>|-- $)(?P<text>.*) \n(?=[^>\n])", re.M)
 """A line such as "The fee rises ", unless it or the next is quoted. One that starts a signature does not continue."""
-_MARKDOWN_SYNTAX: Final = re.compile(r"[\\*`\[]|<(?![^<>\s]+@[^<>\s]+>)")
+_ADDRESS: Final = re.compile(r"<[\w.+=-]++@[a-z0-9]++(?:(?:\.|-++)[a-z0-9]++)*+>", re.A | re.I)
+"""Markdown shows this as a link, and takes none of its signs for markup."""
 
 
 def read_mail(content: BinaryIO, filename: str) -> list[ParsedPage]:
@@ -296,7 +298,11 @@ def _filename(part: Message) -> str:
     return " ".join(clean(decoded.get_filename() or "").split())
 
 
+def _escape(value: str) -> str:
+    return markdown_writer.inline(_ADDRESS.sub(lambda address: markdown_writer.verbatim(address[0]), value))
+
+
 def _fields(fields: Sequence[tuple[str, str]]) -> ParsedPage:
-    lines = [(name, value, _MARKDOWN_SYNTAX.sub(r"\\\g<0>", value)) for name, value in fields if value]
+    lines = [(name, value, _escape(value)) for name, value in fields if value]
     markdown = "\n".join(f"- **{name}:** {escaped}" for name, _, escaped in lines)
     return ParsedPage(1, markdown, "\n".join(f"{name}: {value}" for name, value, _ in lines))

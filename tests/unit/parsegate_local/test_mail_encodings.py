@@ -5,6 +5,7 @@ from base64 import b64encode, encodebytes
 import pytest
 
 from tests.support.samples.local_parsing import parse
+from tests.support.samples.markdown_syntax import shown
 
 
 def mail(body, charset="utf-8", transfer="8bit", subject="Fees", kind="plain"):
@@ -151,3 +152,14 @@ def test_flowed_lines_of_different_quote_depth_and_signatures_do_not_join(body):
 
 def test_the_flowed_lines_of_a_reply_join_each_other():
     assert flowed("> Is it 14? \nNo, it \nis still \n12.") == "> Is it 14? \nNo, it is still 12."
+
+
+@pytest.mark.parametrize(
+    "subject", ["Fix __init__", "_Urgent_", "~~90~~ 70", "R&amp;D", "2*3*4", "[a](b)", "<b>", "<a@b*c*>", "`a` C:\\*"]
+)
+def test_a_header_is_shown_as_it_was_written(subject):
+    assert shown(mail(b"Hello", subject=subject).markdown)[1] == f"Subject: {subject}"
+
+
+def test_an_address_in_a_header_stays_a_link():
+    assert "Ask <_al_@my-shop.example>" in mail(b"Hello", subject="Ask <_al_@my-shop.example>").markdown
