@@ -23,6 +23,7 @@ class Caveat(Enum):
     OUTDATED_TEXT = auto()
     HIDDEN_TEXT = auto()
     UNREAD_PART = auto()
+    UNCLOSED_CODE = auto()
     UNREAD_MESSAGE = auto()
     LARGE_MESSAGE = auto()
     UNREAD_ATTACHMENT = auto()

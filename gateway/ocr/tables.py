@@ -9,6 +9,7 @@ from typing import Final
 from markdown_it import MarkdownIt
 
 from gateway.ocr.request import TableFormat
+from parsegate_local.web.markup import normalize_markup
 
 MAX_GROWTH: Final = 10
 """How many times longer than its HTML a pipe table may be."""
@@ -19,6 +20,10 @@ _START: Final = re.compile(
     re.MULTILINE | re.IGNORECASE,
 )
 _TABLE_TAG: Final = re.compile(r"<(/?)table\b[^<>]*+>", re.IGNORECASE)
+_TEXT_LIKE_TAG: Final = re.compile(
+    r"<(?=/?(?:iframe|noembed|noframes|plaintext|script|style|textarea|title|xmp)[\s/>]|[^<>=]*+<)", re.IGNORECASE
+)
+"""The sign in a cell such as "<title>" or "x<y". As the start of a tag, it would swallow the cells after it."""
 _CELL_BORDER: Final = re.compile(r"(?<!\\)\|")
 _CELL_BREAK: Final = re.compile(r"<br ?/?>")
 _MARKUP: Final = re.compile(r"[\\*_`\[<&~]")
@@ -113,7 +118,7 @@ def _literal_cell(text: str) -> str:
 
 def _to_pipes(table: str) -> str:
     grid = _Grid(MAX_GROWTH * len(table))
-    grid.feed(table)
+    grid.feed(normalize_markup(_TEXT_LIKE_TAG.sub("&lt;", table), is_xml=False))
     grid.close()
     rows = grid.rows()
     if not rows:

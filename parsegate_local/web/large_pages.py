@@ -4,14 +4,14 @@ import re
 from html import unescape
 from typing import Final
 
-from parsegate_local.web.markup import FORMULA_SCRIPT
+from parsegate_local.web.markup import FORMULA_SCRIPT, note_unclosed_code
 from parsegate_local.web.soup import BLOCK_TAGS
 from parsegate_local.writing.clean_text import clean, text_blocks
 
 _ATTRIBUTES: Final = r"""(?:[^<>=]++|=\s*+"[^"<]*+"|=\s*+'[^'<]*+'|=)*+"""
 _INLINE_FILE: Final = re.compile(r"data:(?<=[\"'(=]data:)[\w/+.=;-]{0,200};base64,[\w+/=%\r\n]*+", re.A)
 _SCRIPT_OR_COMMENT: Final = re.compile(
-    rf"<!--(?:-?>|.*?(?:--!?>|\Z))|<script(?=[\s>]){_ATTRIBUTES}(?<!/)>.*?(?:</script\s*>|\Z)", re.I | re.S
+    rf"<!--(?:-?>|.*?(?:--!?>|\Z))|<script(?=[\s>]){_ATTRIBUTES}(?<!/)>.*?(?:</script\s*>|(?P<no_end>\Z))", re.I | re.S
 )
 _UNSEEN: Final = re.compile(
     r"<(style|template)(?=[\s>]).*?(?:</\1\s*>|\Z)|<r[tp](?=[\s>]).*?(?=</?r(?:uby|[btp])[\s>]|\Z)", re.I | re.S
@@ -28,7 +28,7 @@ def without_inline_files(markup: str) -> str:
 
 def without_scripts(markup: str) -> str:
     """Remove scripts and comments, except the scripts that hold a formula."""
-    return _SCRIPT_OR_COMMENT.sub(lambda found: found[0] if FORMULA_SCRIPT.match(found[0]) else "", markup)
+    return _SCRIPT_OR_COMMENT.sub(_only_formula, markup)
 
 
 def strip_tags(markup: str) -> str:
@@ -36,6 +36,12 @@ def strip_tags(markup: str) -> str:
     blocks = text_blocks(_UNSEEN.sub("", markup), before="<")
     text = "".join(map(_strip_block, blocks))
     return "".join(map(_trim_lines, text_blocks(text, before="\n"))).lstrip("\n")
+
+
+def _only_formula(script_or_comment: re.Match[str]) -> str:
+    if script_or_comment["no_end"] is not None:
+        note_unclosed_code("script")
+    return script_or_comment[0] if FORMULA_SCRIPT.match(script_or_comment[0]) else ""
 
 
 def _strip_block(markup: str) -> str:

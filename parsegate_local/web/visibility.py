@@ -156,7 +156,7 @@ def _is_hidden(tag: Tag, properties: Mapping[str, str]) -> bool:
 
 def _is_unseen_frame(frame: Tag, properties: Mapping[str, str]) -> bool:
     """Whether a frame is invisible or has no room, like one that only counts visitors."""
-    if frame.contents:  # without an end tag, it holds the rest of the page
+    if frame.contents:  # its page is in the attribute `srcdoc`
         return False
     sizes = (properties.get(side, frame.get(side)) for side in ("width", "height"))
     return properties.get("visibility") == "hidden" or any(size in {"0", "0px", "1", "1px"} for size in sizes)

@@ -67,3 +67,19 @@ def test_text_in_a_row_without_a_cell_stays_in_that_row():
         "| Soil | **Dig** it Feed it |",
         "| Seeds | Sow them |",
     ]
+
+
+@pytest.mark.parametrize(
+    ("cell", "expected"),
+    [
+        ('<a href="terms.html>Terms</a>', "Terms"),
+        ("The <title> tag", "The &lt;title> tag"),
+        ("<textarea>", "&lt;textarea>"),
+        ("<script>", "&lt;script>"),
+        ("<!-- note", "&lt;!-- note"),
+        ("x<y", "x&lt;y"),
+    ],
+)
+def test_unclosed_markup_in_a_cell_leaves_the_later_cells_as_they_are(cell, expected):
+    table = f"<table><tr><td>{cell}</td><td>900</td></tr><tr><td>Deposit</td><td>2700</td></tr></table>"
+    assert convert_table(table, "markdown") == f"| {expected} | 900 |\n| --- | --- |\n| Deposit | 2700 |"
