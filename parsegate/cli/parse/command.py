@@ -137,7 +137,8 @@ def parse(
             if report.is_printed and inputs:
                 check_single(len(inputs), "documents")
             check_document_id(fields, len(inputs))
-            documents = [item for item in inputs if item not in folders.emptied]
+            documents = [item for item in inputs if item not in folders.skipped]
+            report.skipped_empty(item.shown for item in folders.skipped)
             with report.progress("Reading"):
                 versions = read_inputs(documents, report)
             prune = prune and check_inputs_were_read([item for item in documents if item not in versions], report)

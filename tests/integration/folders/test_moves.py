@@ -178,12 +178,6 @@ def test_an_emptied_text_file_is_stale_until_it_has_text_again(local, name, rest
     assert (statuses(local("in"))[f"in/{name}"], files()) == ("new", ["a.md", "notes.md"])
 
 
-def test_a_text_file_that_was_always_blank_goes_on_failing(local):
-    write("in/a.txt")
-    Path("in/blank.txt").write_text("\n")
-    assert [statuses(local("in"))["in/blank.txt"] for _ in range(2)] == ["failed", "failed"]
-
-
 def test_the_only_file_of_a_folder_can_be_emptied(local):
     write("in/a.txt")
     local("in")

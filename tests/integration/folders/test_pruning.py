@@ -264,9 +264,9 @@ def test_each_input_has_a_line_with_its_status(parse):
     parse("in")
     Path("in/a.txt").write_text("Another text.")
     Path("in/c.txt").write_text("")
-    Path("in/d.txt").write_text("")
+    Path("in/d.pdf").write_text("")
     expected = {"in/a.txt": "changed", "in/b.txt": "unchanged", "in/c.txt": "stale"}
-    expected |= {"in/d.txt": "failed", "none.txt": "failed"}
+    expected |= {"in/d.pdf": "failed", "none.txt": "failed"}
 
     assert statuses(parse("in", "none.txt", "--dry-run")) == expected
     assert statuses(parse("in", "none.txt")) == expected

@@ -1,7 +1,7 @@
 """Looks for recorded files in the folders that a run names."""
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import lru_cache
@@ -45,6 +45,8 @@ class NamedFolders:
         empty: the arguments in which the run found no document.
         in_use: the real paths of the other arguments.
         emptied: the inputs that are text files of an earlier run, and are now empty.
+        skipped: those, and the text files that were always empty, unless an argument names them. One that was always
+            empty is no document, since it may mark a mount point, like ``NOT_MOUNTED.txt``.
     """
 
     def __init__(self, finder: Finder, inputs: Sequence[Input], manifest: Manifest) -> None:
@@ -55,7 +57,11 @@ class NamedFolders:
         self._linked = manifest.places.linked_paths()
         self._listings: dict[str, frozenset[str] | None] = {}
         self._arguments: dict[str, str] = {}
-        occupied = {folder for pair in self.paths.items() for path in pair for folder in folders_above(path)}
+        empty_texts = {item for item in inputs if item.source in self.paths and is_empty_text(item.location)}
+        always_empty = {item for item in empty_texts if not _had_text(item, manifest)}
+        self._always_empty = {item.source for item in always_empty}
+        self._documents = {source: path for source, path in self.paths.items() if source not in self._always_empty}
+        occupied = {folder for pair in self._documents.items() for path in pair for folder in folders_above(path)}
         for argument in finder.folders:
             real = os.path.realpath(argument)
             spellings = (real, os.path.abspath(argument))
@@ -64,7 +70,8 @@ class NamedFolders:
                 self.empty.append(argument)
             else:
                 self.in_use.append(real)
-        self.emptied = {item for item in inputs if self._is_emptied(item, manifest)}
+        self.emptied = {item for item in empty_texts - always_empty if self.contains(item.source)}
+        self.skipped = self.emptied | {item for item in always_empty if item.source not in finder.named}
 
     def recorded_path(self, source: str) -> str:
         """The path at which an earlier run found a source. It differs if that was through a link to a folder."""
@@ -81,7 +88,7 @@ class NamedFolders:
     def count_files(self, argument: str) -> int:
         """How many documents the run found in one of the folders."""
         spellings = {path for path, other in self._arguments.items() if other == argument}
-        folders = (folders_above(source) + folders_above(path) for source, path in self.paths.items())
+        folders = (folders_above(source) + folders_above(path) for source, path in self._documents.items())
         return sum(not spellings.isdisjoint(above) for above in folders)
 
     def look_for(self, source: str) -> Absence | None:
@@ -103,7 +110,7 @@ class NamedFolders:
             if names is None:
                 return None
             if name not in names:
-                is_empty = all(map(is_clutter, names)) and os.path.isdir(path)
+                is_empty = self._has_no_document(path, names) and os.path.isdir(path)
                 return Absence(Cause.GONE, shown, argument, path if is_empty else None)
             path = os.path.join(path, name)
         if os.path.isdir(path) or source_of(path) != source:
@@ -114,12 +121,9 @@ class NamedFolders:
         """Forget what the folders held, because files may have returned during the run."""
         self._listings.clear()
 
-    def _is_emptied(self, item: Input, manifest: Manifest) -> bool:
-        if item.source not in self.paths or not is_empty_text(item.location):
-            return False
-        entry = manifest.by_source(item.source)
-        has_always_failed = entry is not None and entry.has_failed and not manifest.files(entry.name)
-        return entry is not None and not has_always_failed and self.contains(item.source)
+    def _has_no_document(self, folder: str, names: Collection[str]) -> bool:
+        paths = (os.path.join(folder, name) for name in names if not is_clutter(name))
+        return all(source_of(path) in self._always_empty for path in paths)
 
     def _places(self, source: str) -> Iterator[tuple[str, str]]:
         """Yield each argument that contained a recorded file, with the rest of that file's path."""
@@ -144,6 +148,12 @@ class NamedFolders:
             except OSError:
                 self._listings[folder] = None
         return self._listings[folder]
+
+
+def _had_text(item: Input, manifest: Manifest) -> bool:
+    """Whether an empty file has a result, or a job that may give it one."""
+    entry = manifest.by_source(item.source)
+    return entry is not None and (entry.is_unfinished or bool(manifest.files(entry.name)))
 
 
 def folders_above(path: str) -> tuple[str, ...]:
@@ -171,9 +181,9 @@ def is_missing(path: str) -> bool:
 
 
 def is_empty_folder(path: str) -> bool:
-    """Whether a folder has nothing but hidden files, like the mount point of a drive that is not mounted."""
+    """Whether a folder has only hidden files and empty texts, like the mount point of a drive that is not mounted."""
     try:
         with os.scandir(path) as children:
-            return all(is_clutter(child.name) for child in children)
+            return all(is_clutter(child.name) or is_empty_text(child.path) for child in children)
     except OSError:
         return False

@@ -35,8 +35,8 @@ _SHORTCUT_SUFFIXES: Final = frozenset(
     }
 )
 """Such a file has only the address of a document, often as text that would pass for a document itself."""
-MAX_BLANK_BYTES: Final = 16
-"""An editor or a shell that empties a file may leave a byte order mark and a few line ends."""
+MAX_BLANK_BYTES: Final = 4096
+"""An editor or a shell that empties a file may leave a byte order mark, spaces and line ends."""
 
 
 def is_clutter(name: str) -> bool:
@@ -51,7 +51,7 @@ def is_empty_text(path: str) -> bool:
             return False
         with open(path, "rb") as file:
             head = file.read()
-            return not head.decode(marked_encoding(head) or "ascii", errors="replace").strip()
+            return not head.decode(marked_encoding(head) or "utf-8", errors="replace").strip()
     except OSError:
         return False
 

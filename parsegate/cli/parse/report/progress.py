@@ -4,7 +4,7 @@ import contextlib
 import re
 import sys
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from pathlib import Path
 from typing import Final, Literal, NamedTuple
@@ -194,6 +194,10 @@ class Report:
         self.note(f"failed    {name}: {message}")
         self.problems[name] = Problem("failed", message)
         self._count("failed")
+
+    def skipped_empty(self, names: Iterable[str]) -> None:
+        for name in sorted(names):
+            self.note(f"skipped   {name}: It has no text.")
 
     def not_pruned(self, message: str) -> None:
         """Report that ``--prune`` was refused, or could not remove a file."""

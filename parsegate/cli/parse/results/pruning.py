@@ -91,8 +91,8 @@ class Pruner:
         if stale.absence.cause is Cause.GONE and not self._has_moved(entry):
             if stale.absence.empty_folder is not None:
                 return (
-                    f"Its result stays, because {stale.absence.empty_folder} is empty, like a drive that is not "
-                    "mounted. To prune it, remove that folder."
+                    f"Its result stays, because {stale.absence.empty_folder} has no documents, like a drive that is "
+                    "not mounted. To prune it, remove that folder."
                 )
             waiting = self._unserved.with_name(entry.source)
         if waiting:
@@ -139,14 +139,11 @@ class Pruner:
             leftover.removed.append(path)
         is_running = (entry.rest_job_id or entry.job_id) in self._running_jobs
         is_done = len(leftover.removed) == len(paths) and not is_running
-        if is_done and leftover.stale.absence.cause is not Cause.EMPTIED:
+        if is_done:
             manifest.remove(entry)
             return
         for path in leftover.removed:
             manifest.remove_file(path)
-        if is_done:
-            # Without an entry, the next run would take the empty file for a new one, and fail.
-            manifest.save(Entry(entry.name, entry.source, entry.label))
 
     def _remove_empty_folders(self, path: str, entry: Entry) -> None:
         """Results may lie beside their files. A folder that the file was in is the user's."""
