@@ -14,7 +14,7 @@ from domain.settings import Settings, read_settings, validate_settings
 from parsegate.cli.data_choice import LIVE_NOTE, ONLY_TRIAL_NOTE, TRIAL_NOTE, DataChoice, data_choice
 from parsegate.cli.loading import loading_modules
 from parsegate.runtime.data_folder import is_locked, read_line
-from parsegate_client import AuthenticationError, Client, ConnectionFailed, ParsegateError, UnexpectedResponse
+from parsegate_client import APIError, AuthenticationError, Client, ConnectionFailed, ParsegateError, UnexpectedResponse
 from parsegate_client.certificates import VERIFY_FAILED
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
@@ -32,19 +32,27 @@ class Server:
     Args:
         token: None if there is neither a setting nor a token file.
         is_configured: whether `PARSEGATE_URL` names the server. Otherwise the URL is the data folder's, or the default.
+        may_have_ended: only the data folder names the server, and no lock shows that it still runs.
     """
 
     url: str
     token: str | None = field(repr=False)
     is_configured: bool
+    may_have_ended: bool
 
 
 def find_server(settings: Settings) -> Server:
     """Return the configured server, or else the local one that uses the same data folder. Makes no request."""
-    url = settings.client_url or read_line(settings.data_dir / URL_FILE) or DEFAULT_URL
+    recorded = None if settings.client_url else read_line(settings.data_dir / URL_FILE)
     configured = settings.client_token
     token = read_line(settings.data_dir / TOKEN_FILE) if configured is None else configured.get_secret_value()
-    return Server(url, token or None, settings.client_url is not None)
+    is_embedded = bool(recorded) and configured is None and settings.amqp_url is None
+    return Server(
+        settings.client_url or recorded or DEFAULT_URL,
+        token or None,
+        is_configured=settings.client_url is not None,
+        may_have_ended=is_embedded and not is_locked(settings.data_dir),
+    )
 
 
 def uses_server_of_data_dir(settings: Settings) -> bool:
@@ -86,11 +94,32 @@ def connect(
     url = server.url if choice is None else _url_to_read(settings, server, choice)
     client = Client(url, server.token, timeout=timeout_s, max_retries=max_retries)
     try:
-        client.ping()
+        _identify(client, server)
     except BaseException:
         client.close()
         raise
     return client
+
+
+def _identify(client: Client, server: Server) -> None:
+    """Check that the client reaches Parsegate. Raises `ConnectionFailed` if another program has taken an old port."""
+    if not server.may_have_ended or client.base_url != server.url:
+        client.ping()
+    elif _is_other_program(client):
+        raise ConnectionFailed(f"No server runs on this data directory. Another program now listens at {server.url}.")
+
+
+def _is_other_program(client: Client) -> bool:
+    """Whether the answer comes from something else than Parsegate, or from another installation."""
+    try:
+        client.ping()
+    except UnexpectedResponse, APIError:
+        return True
+    try:
+        client.request("GET", "/v1/mode")
+    except APIError as error:
+        return isinstance(error, AuthenticationError)
+    return False
 
 
 def _url_to_read(settings: Settings, server: Server, choice: DataChoice) -> str:
@@ -144,6 +173,7 @@ def _uses_trial_data(server: Server) -> bool | None:
     """Ask a server whether it uses the trial's data. Return None if it cannot be reached."""
     try:
         with Client(server.url, server.token, timeout=RESPONSE_TIMEOUT_S, max_retries=0) as client:
+            _identify(client, server)
             return bool(call(client, "GET", "/v1/mode").get("simulator"))
     except ParsegateError as error:
         # The command's own request reports any other problem.
