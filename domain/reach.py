@@ -4,6 +4,8 @@ from dataclasses import dataclass, replace
 from typing import Final
 from uuid import UUID
 
+from domain.ids import DEFAULT_TENANT
+
 
 @dataclass(frozen=True)
 class Reach:
@@ -19,6 +21,14 @@ class Reach:
     tenant: str | None = None
     user_id: UUID | None = None
     is_private: bool = False
+
+    @property
+    def sees_global_money(self) -> bool:
+        """Whether the caller may see what the whole installation has spent, has left and has waiting.
+
+        A customer or a user could work out the others' spending from that. The default tenant is the operator's own.
+        """
+        return self.user_id is None and self.tenant in (None, DEFAULT_TENANT)
 
     def covers(self, tenant: str | None, user_id: UUID | None) -> bool:
         """Whether data of this tenant and user may be seen."""

@@ -9,6 +9,7 @@ from domain.errors import NO_CREDITS
 from domain.job.waiting import ACCOUNT
 from domain.money.amounts import Millicredits, allowance_credits, format_credits, format_credits_with_unit
 from domain.money.budgets import BudgetKey
+from domain.reach import Reach
 from models.admin.runtime_settings import Exhausted
 from models.jobs.queue import Blocked
 from models.money.budgets import Balance, budget_keys
@@ -30,7 +31,7 @@ class Shortage:
     def from_refusal(cls, job: Job, refusal: Refusal, amount: Millicredits | None = None) -> Shortage:
         """`amount` is what the job needs, if that is not its estimate."""
         needed = format_credits_with_unit(amount or job.estimate or 0)
-        if refusal.key.is_private:
+        if refusal.key.hides_remainder_from(Reach(job.tenant)):
             left = f"less than the {needed} that this job needs"
         else:
             free, limit = (format_credits(allowance_credits(amount)) for amount in (refusal.free, refusal.limit))
@@ -38,11 +39,12 @@ class Shortage:
         return cls(f"{refusal.key.title} has {left}.", refusal.window.ends_at, str(refusal.key))
 
     @classmethod
-    def from_too_small(cls, balance: Balance, needed: Millicredits) -> Shortage:
+    def from_too_small(cls, job: Job, balance: Balance, needed: Millicredits) -> Shortage:
         """A budget whose whole limit the job exceeds. The job is still checked at each reset."""
         key = balance.key
         message = f"This job needs {format_credits_with_unit(needed)}, more than the whole of {key.description}"
-        if not key.is_private:
+        # While a temporary increase lasts, the largest job is what remains.
+        if not key.hides_remainder_from(Reach(job.tenant)):
             message += f", which is {format_credits_with_unit(allowance_credits(balance.largest_job or 0))}"
         return cls(f"{message}.", balance.window.ends_at, str(key))
 

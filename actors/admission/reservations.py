@@ -234,7 +234,7 @@ def defer(
     elif _is_continuing(snapshot):
         return plan_again(context, snapshot, attempt_id)  # See `must_end_truncated`.
     else:
-        shortage = Shortage.from_too_small(too_small, estimate)
+        shortage = Shortage.from_too_small(job, too_small, estimate)
         message = f"{shortage.message} {NEEDS_HIGHER_LIMIT}"
     if job.parsed_pages and needed_pages(job):
         message = f"Still to parse: {needed_pages(job).describe_with_noun()}. {message}"

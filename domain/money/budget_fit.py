@@ -18,6 +18,7 @@ from domain.money.amounts import (
     format_cost,
 )
 from domain.money.budgets import BudgetKey, window_at
+from domain.reach import EVERYTHING, Reach
 
 HORIZON: Final = timedelta(days=3653)
 MAX_STEPS: Final = 100_000
@@ -32,6 +33,7 @@ class BudgetCapacity:
         amount: the limit per window.
         used: reserved plus spent in the current window.
         extra: a temporary increase that ends at `extra_until`.
+        readers: who is told why an amount does not fit.
     """
 
     key: BudgetKey
@@ -39,6 +41,7 @@ class BudgetCapacity:
     used: Millicredits = ZERO
     extra: Millicredits = ZERO
     extra_until: datetime | None = None
+    readers: Reach = EVERYTHING
 
     def limit_at(self, moment: datetime) -> Millicredits:
         has_extra = self.extra_until is not None and moment < self.extra_until
@@ -128,7 +131,7 @@ class BudgetProjection:
             self._used[key] = self._used.get(key, 0) + amount
 
     def _explain_delay(self, budget: BudgetCapacity, amount: int) -> str:
-        if budget.key.is_private:
+        if budget.key.hides_remainder_from(budget.readers):
             return f"it costs {self._format_amount(amount)}, more than remains in {budget.key.description}"
         used = self._used.get((budget.key, self._window_name(budget, self.now)), 0)
         remaining = max(0, budget.limit_at(self.now) - used)

@@ -16,6 +16,7 @@ from zoneinfo import ZoneInfo
 
 from domain.errors import RequestRejected
 from domain.ids import DEFAULT_TENANT, ID_RULE, NO_USER, CallerId, internal_id, is_derived, loose_uuid, parse_caller_id
+from domain.reach import Reach
 from domain.spelling import canonical_name
 
 CHANGED_BY_SETTING: Final = "setting"
@@ -143,6 +144,10 @@ class BudgetKey:
     def is_private(self) -> bool:
         """Whether messages that other callers can read must omit this budget's amounts."""
         return self.scope is BudgetScope.TOKEN
+
+    def hides_remainder_from(self, readers: Reach) -> bool:
+        """Whether a message must omit what remains of this budget. A job's message is read by its whole tenant."""
+        return self.is_private or (self.scope is BudgetScope.GLOBAL and not readers.sees_global_money)
 
 
 GLOBAL_DAY: Final = BudgetKey(BudgetScope.GLOBAL, Period.DAY)

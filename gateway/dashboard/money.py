@@ -172,6 +172,7 @@ class MoneyOverview:
     is_simulated: bool
     rate: CreditRate
     has_no_daily_budget: bool
+    sees_global_money: bool
     budgets: Sequence[BudgetView]
     users: Mapping[str, UsersView]
     total: Amount
@@ -272,6 +273,7 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings, *, all_user
         is_simulated=settings.api_key is not None and settings.api_key.get_secret_value() == SIMULATOR_KEY,
         rate=settings.prices_at(now).rate,
         has_no_daily_budget=all(balance.is_placeholder for balance in find_balances([GLOBAL_DAY], now, zone)),
+        sees_global_money=viewer.reach.sees_global_money,
         budgets=budget_views(visible, viewer, formatter),
         users={str(key): _users_view(key, found, formatter, all_users) for key, found in users.items()},
         total=Amount.of(spent.total.usd, spent.total.billed),

@@ -10,6 +10,7 @@ from domain.job.submission import Submission
 from domain.money.budgets import applicable_budgets
 from domain.money.document_price import price_document
 from domain.money.pricing import pricing_terms
+from domain.reach import Reach
 from domain.settings import Mode, OnExhausted, Routing
 from gateway.dependencies import Dependencies
 from gateway.http.problems import Problem
@@ -101,7 +102,7 @@ class BudgetPrecheck(Service):
                 return None
             min_cost = price.minimum
         keys = applicable_budgets(submission.tenant, submission.user_id, token)
-        (fit,) = check_fits(self._settings, keys, [min_cost], now)
+        (fit,) = check_fits(self._settings, keys, [min_cost], now, Reach(submission.tenant))
         if fit.fits:
             return None
         # Admission lets a job wait for what running jobs have reserved as headroom.

@@ -57,12 +57,21 @@ def _cells(budget: Mapping[str, Any], zone: ZoneInfo) -> dict[str, str]:
 def budget_notes(response: Mapping[str, Any]) -> Iterator[str]:
     """Yield the notes to print under a budget table."""
     budgets = response["budgets"]
-    # The note says why the global daily budget is not listed: it is not set, or the token is private.
+    # The note says why the global daily budget is not listed: it is not set, or the token may not see it.
     if all(budget["budget"] != str(GLOBAL_DAY) for budget in budgets):
+        if response["daily_limit_usd"] is not None:
+            yield from _describe_own_day(response)
         yield str(response["note"])
     for budget in budgets:
         for note in _notes_of(budget, budgets, ZoneInfo(response["timezone"])):
             yield f"{printable(budget['budget'])}: {note}"
+
+
+def _describe_own_day(response: Mapping[str, Any]) -> Iterator[str]:
+    """Give today's amounts to a token that does not see the global daily budget, and perhaps no other."""
+    yield f"Spent today: {format_dollars(response['spent_usd'])}. Reserved: {format_dollars(response['reserved_usd'])}."
+    limit = response["daily_limit_usd"]
+    yield f"The shared daily budget is {limit if limit == 'unlimited' else format_dollars(limit)}."
 
 
 def _notes_of(budget: Mapping[str, Any], budgets: Sequence[Mapping[str, Any]], zone: ZoneInfo) -> Iterator[str]:

@@ -16,6 +16,7 @@ from domain.job.submission import NO_USER, Submission
 from domain.money.amounts import to_credits, to_usd
 from domain.money.budget_fit import Fit
 from domain.money.budgets import applicable_budgets
+from domain.reach import Reach
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.idempotency import IDEMPOTENCY_KEY, InFlightKeys, derived_id, idempotent_transaction
@@ -331,7 +332,7 @@ class _BatchSerializer(Service):
 
     def _quote(self, batch: Batch, totals: BatchTotals, now: datetime) -> BatchQuote:
         keys = applicable_budgets(batch.tenant, NO_USER, batch.ordered_by)
-        fits: Sequence[Fit] = check_fits(self._settings, keys, totals.open_estimates, now)
+        fits: Sequence[Fit] = check_fits(self._settings, keys, totals.open_estimates, now, Reach(batch.tenant))
         prices = past_prices(self._settings, batch.finished_at or now)
         may_be_repriced = bool(totals.open_estimates) and self._settings.has_later_prices(now)
         return BatchQuote(

@@ -22,7 +22,7 @@ from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.money.budget_change import USAGE, BudgetChange, BudgetChangeBody, parse_budget_change
 from gateway.v1.money.budget_responses import BudgetResponse, BudgetsResponse, RemovalResponse
-from gateway.v1.money.user_budgets import user_budgets
+from gateway.v1.money.own_budgets import own_budgets
 from models.admin.runtime_settings import clear_exhausted
 from models.admin.tokens import Bearer, TokenScope
 from models.admin.unknown_names import budget_note, idle_budget_note
@@ -61,9 +61,10 @@ class BudgetResource(Resource):
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get budgets.
 
-        Returns the global daily budget and every budget visible to the token, each with its current window.
-        For a user's token, the top-level amounts are those of its user. Of the users under `each-user`, and of the
-        tenants under `each-tenant`, an admin token gets the ten who have spent most.
+        Returns every budget visible to the token, each with its current window.
+        Only an admin token, or a token of the tenant `default` that has no user, sees the global budgets. For any
+        other, the top-level amounts are those of its tenant or user, and `budgets` may be empty. Of the users under
+        `each-user`, and of the tenants under `each-tenant`, an admin token gets the ten who have spent most.
         """
         all_users = ALL_USERS.parse(req)
         resp.media = await run_in(self._pool, lambda: self._list_budgets(bearer_of(req), all_users=all_users))
@@ -180,8 +181,8 @@ class BudgetResource(Resource):
         ]
         if bearer.has_scope(TokenScope.ADMIN):
             _add_idle_notes(visible, budgets, changed)
-        if bearer.reach.user_id is not None:
-            return user_budgets(budgets, bearer.reach, self._settings, now)
+        if not bearer.reach.sees_global_money:
+            return own_budgets(budgets, bearer.reach, self._settings, now)
         return BudgetsResponse.from_budgets(budgets, window_at(GLOBAL_DAY.period, now, zone), zone)
 
     def _change(self, body: object, initiator: str) -> tuple[BudgetKey, bool]:
@@ -281,13 +282,14 @@ def inherited_by_default(
 def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
     """Whether a token may see a budget.
 
-    An admin token sees every budget. Others see their own and their user's. Only a token without a user sees the
-    global ones and its tenant's, because other users spend from them.
+    An admin token sees every budget. Others see their own and their user's. Only a token without a user sees its
+    tenant's, because other users spend from it.
     """
-    if bearer.reach.user_id is not None and entry.key.scope in (BudgetScope.GLOBAL, BudgetScope.TENANT):
+    if entry.key.scope is BudgetScope.GLOBAL:
+        return bearer.reach.sees_global_money
+    if entry.key.scope is BudgetScope.TENANT and bearer.reach.user_id is not None:
         return False
     own = {
-        BudgetScope.GLOBAL: "",
         BudgetScope.TENANT: bearer.tenant,
         BudgetScope.USER: str(bearer.user_id),
         BudgetScope.TOKEN: bearer.name,

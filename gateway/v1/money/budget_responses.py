@@ -146,7 +146,10 @@ class BudgetResponse(BudgetSummary):
 
 
 class BudgetsResponse(BudgetSummary):
-    """The global daily budget and every budget visible to the token. The limit is null if no daily budget is set."""
+    """Today's amounts, and every budget visible to the token. The limit is null if no daily budget is set.
+
+    The amounts are those of the global daily budget if the token sees it, and otherwise its tenant's or user's.
+    """
 
     daily_limit_usd: Limit | None = Field(description="The limit of the global daily budget, in dollars.")
     budgets: list[BudgetResponse] = Field(description="Every budget that the token may see.")

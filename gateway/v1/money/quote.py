@@ -24,7 +24,7 @@ from domain.money.prices import Prices
 from domain.money.pricing import Terms, pricing_terms
 from domain.money.savings import Saving
 from domain.money.upper_bounds import MayCostMore, has_unknown_options, why_may_cost_more
-from domain.reach import EVERYTHING
+from domain.reach import EVERYTHING, Reach
 from domain.settings import Mode, OnExhausted, Routing, Settings
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -218,7 +218,10 @@ class QuoteResponse(RoutedPages, AssumedRate):
     is_upper_bound: bool = Field(description="False if the submission can cost more than this price.")
     fits: bool = Field(description="True if the budgets have room now.")
     starts_at: Start = Field(description="Null if parsing could start now; otherwise the expected time, or `never`.")
-    waiting: int = Field(description="The number of jobs that are already waiting for admission.")
+    waiting: int = Field(
+        description="The number of jobs that are already waiting for admission. A token that does not see the global "
+        "budgets counts only its tenant's or user's."
+    )
     mode: Mode = Field(description="The mode that the documents would be parsed in.")
     on_budget_exhausted: OnExhausted = Field(description="What happens to a document that does not fit.")
     is_reuse_off: Omittable[bool] = Field(
@@ -299,7 +302,7 @@ class Quotes(Resource):
         _reject_single_unpriced(results)
         priced = [result for result in results if isinstance(result, _Priced)]
         keys = applicable_budgets(submission.tenant, submission.user_id, bearer.name)
-        capacities = _capacities(self._settings, keys, now)
+        capacities = _capacities(self._settings, keys, now, bearer.reach)
         fits = self._fits([one.price for one in priced], capacities, now, split=submission.split)
         predictor = SavingPredictor(self._settings, submission, mode, now)
         lines = [
@@ -317,7 +320,7 @@ class Quotes(Resource):
             **dict(AssumedRate.from_rate(prices.rate)),
             fits=bool(fits) and all(fit.fits for fit in fits),
             starts_at=starts_at(fits) if fits else NEVER,
-            waiting=count_waiting(EVERYTHING if bearer.reach.user_id is None else bearer.reach),
+            waiting=count_waiting(EVERYTHING if bearer.reach.sees_global_money else bearer.reach),
             mode=mode,
             on_budget_exhausted=self._settings.on_budget_exhausted,
         )
@@ -376,13 +379,16 @@ class Quotes(Resource):
 
 
 def check_fits(
-    settings: Settings, keys: Sequence[BudgetKey], amounts: Sequence[Millicredits], now: datetime
+    settings: Settings, keys: Sequence[BudgetKey], amounts: Sequence[Millicredits], now: datetime, readers: Reach
 ) -> list[Fit]:
-    """Check whether successive amounts fit the given budgets, and the provider account if it has no credits left."""
-    return _check_capacities(settings, _capacities(settings, keys, now), amounts, now)
+    """Check whether successive amounts fit the given budgets, and the provider account if it has no credits left.
+
+    The reasons name only the amounts that `readers` may see.
+    """
+    return _check_capacities(settings, _capacities(settings, keys, now, readers), amounts, now)
 
 
-def _capacities(settings: Settings, keys: Sequence[BudgetKey], now: datetime) -> list[BudgetCapacity]:
+def _capacities(settings: Settings, keys: Sequence[BudgetKey], now: datetime, readers: Reach) -> list[BudgetCapacity]:
     return [
         BudgetCapacity(
             key=found.key,
@@ -390,6 +396,7 @@ def _capacities(settings: Settings, keys: Sequence[BudgetKey], now: datetime) ->
             used=Millicredits(found.reserved + found.spent),
             extra=found.extra,
             extra_until=found.extra_until,
+            readers=readers,
         )
         for found in find_balances(keys, now, settings.budget_timezone)
         if found.amount is not None

@@ -164,6 +164,7 @@ def _print_budgets(response: Mapping[str, Any]) -> None:
     from parsegate.cli.budget_tables import budget_notes, budget_tables
     from parsegate.cli.tables import print_widest
 
-    print_widest(budget_tables(response))
+    if response["budgets"]:
+        print_widest(budget_tables(response))
     for line in budget_notes(response):
         click.echo(line)

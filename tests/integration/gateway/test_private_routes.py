@@ -1,7 +1,8 @@
 """Walks the application's route table with a user's token, and looks for traces of other users.
 
 A route with an id in its path is called with each of their ids. Any other route must be listed here, with the requests
-that could reach their data. A route that is neither fails the test.
+that could reach their data. A route that is neither fails the test. The reports are also read with a customer's
+token, which has no user.
 """
 
 import re
@@ -12,9 +13,11 @@ from uuid import uuid4
 
 import pytest
 
+from domain.money.budgets import parse_budget_key
 from gateway import job_watcher
 from gateway.route_table import routes
 from models.admin.tokens import TokenScope
+from models.money.budgets import set_budget
 from models.money.usage import GroupBy
 from models.tables import TABLES, Document, RejectedWebhook, UsageChange, UsageEntry
 from tests.support.ocr import ocr_site
@@ -159,6 +162,12 @@ def read_reports(user):
     return reports
 
 
+def assert_reports_unchanged(user, earlier):
+    for report, text in read_reports(user).items():
+        changes = list(unified_diff(earlier[report].splitlines(), text.splitlines(), n=0))
+        assert not changes, "\n".join([str(report), *changes])
+
+
 def stored_data(office, traces):
     """The rows and files that contain a trace."""
     rows = {
@@ -202,9 +211,7 @@ def test_users_token_finds_no_trace_of_another_user_on_any_route(office, is_priv
         traces = others.traces - {"bob"} | {"bob-", '"bob"', "user bob", ":bob/"}
         before = stored_data(office, traces)
 
-        for report, text in read_reports(alice).items():
-            changes = list(unified_diff(reports_alone[report].splitlines(), text.splitlines(), n=0))
-            assert not changes, "\n".join([str(report), *changes])
+        assert_reports_unchanged(alice, reports_alone)
         covered = {("GET", path) for path in REPORTS}
         for path in SERVICE_STATUS:
             assert_no_trace(alice.call("GET", path).raise_for_status(), traces)
@@ -227,6 +234,23 @@ def test_users_token_finds_no_trace_of_another_user_on_any_route(office, is_priv
 
         assert {(method, path) for path, resource in table.items() for method in methods_of(resource)} == covered
         assert stored_data(office, traces) == before
+
+
+def test_customers_reports_stay_the_same_while_other_tenants_spend(office):
+    now, zone = office.world.now(), office.world.services.settings.budget_timezone
+    for budget in ("global/day", "global/month", "each-tenant/month", "each-user/month"):
+        set_budget(parse_budget_key(budget), 5_000_000, initiator="operator", now=now, zone=zone)
+    with ExitStack() as users:
+        alice = users.enter_context(user_of(office, "alice"))
+        start_work(alice, "Aardvark", finish_work(alice, "Aardvark"))
+        customer = users.enter_context(user_of(office, None, is_private=False))
+        others = [users.enter_context(user_of(office, "bob", tenant=tenant)) for tenant in ("globex", "default")]
+        reports_alone = read_reports(customer)
+
+        for other, belongings in [(other, finish_work(other, "Quokka")) for other in others]:
+            start_work(other, "Quokka", belongings)
+
+        assert_reports_unchanged(customer, reports_alone)
 
 
 def walk(user, method, template, resource, own, others, traces):

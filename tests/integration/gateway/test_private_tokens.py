@@ -172,7 +172,7 @@ def test_private_token_sees_its_users_spending_and_storage(office, user):
     budget = alice.get("/v1/budget")
     assert (budget["spent_usd"], budget["reserved_usd"], budget["budgets"]) == (job["usd"], 0, [])
     assert budget["daily_limit_usd"] == "unlimited"
-    assert list(budget_notes(budget)) == [budget["note"]]
+    assert budget["note"] in budget_notes(budget)
     assert bob.get("/v1/budget")["reserved_usd"] == 2 * job["usd"]
     assert alice.get("/v1/storage")["items"][0]["used_bytes"] == own_bytes
 

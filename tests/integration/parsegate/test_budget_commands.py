@@ -93,7 +93,7 @@ def test_a_tenant_sees_only_its_own_inherited_budget_and_waiting_jobs(site):
     for tenant, waiting in (("acme", 1), ("globex", 0)):
         budgets = site.gateway.client(TokenScope.READ, tenant=tenant).get("/v1/budget").json()["budgets"]
         seen = {entry["budget"]: entry["waiting_jobs"] for entry in budgets}
-        assert seen == {"global/day": 0, f"tenant:{tenant}/day": waiting}
+        assert seen == {f"tenant:{tenant}/day": waiting}
 
 
 @pytest.mark.parametrize(("query", "status"), [("", 400), ("budget=global", 422), ("budget=tenant:acm", 404)])

@@ -53,6 +53,7 @@ def test_spending_is_shown_against_the_budget_and_savings_by_kind(site):
 
 def test_spending_is_explained_when_it_includes_a_job_that_started_yesterday(site):
     set_limit(GLOBAL_DAY, 12)
+    set_limit(BudgetKey(BudgetScope.TENANT, Period.DAY, "acme"), 12)
     spend(9, NOON, tenant="acme")
     spend(3, NOON, tenant="other")
     sessions = [site.log_in(), *(site.log_in(TokenScope.READ, tenant=tenant) for tenant in ("acme", "other"))]

@@ -261,7 +261,7 @@ def test_an_admin_sees_all() -> None:
 def test_others_see_their_tenants() -> None:
     found = seen(READER)
     assert found.audience == "tenant acme"
-    assert [one.name for one in found.budgets] == ["Daily budget", "Daily budget of tenant acme"]
+    assert [one.name for one in found.budgets] == ["Daily budget of tenant acme"]
     assert [(one.name, one.amount.credits) for one in found.tenants] == [("acme", "32 credits")]
     assert (found.total.credits, settled(found)) == ("32 credits", {"12:00": "32 credits"})
     assert [one.tenant for one in open_drifts(READER)] == ["acme"]

@@ -136,7 +136,7 @@ def test_only_a_limit_increase_wakes_deferred_jobs(gateway: Gateway, publisher: 
     assert len(publisher.enqueued) == 3
 
 
-def test_token_sees_own_tenant_and_global_budgets(gateway: Gateway) -> None:
+def test_token_sees_its_tenants_budgets_and_in_the_default_tenant_the_global_ones(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 800)
     for name in ("tenant:acme/day", "tenant:other/day", f"user:{UUID(int=1)}/day"):
         limit(parse_budget_key(name), 10)
@@ -144,8 +144,9 @@ def test_token_sees_own_tenant_and_global_budgets(gateway: Gateway) -> None:
     def seen(scope: TokenScope, tenant: str) -> list[str]:
         return [found["budget"] for found in gateway.client(scope, tenant).get("/v1/budget").json()["budgets"]]
 
-    assert seen(TokenScope.READ, "acme") == ["global/day", "tenant:acme/day"]
-    assert seen(TokenScope.SUBMIT, "other") == ["global/day", "tenant:other/day"]
+    assert seen(TokenScope.READ, "acme") == ["tenant:acme/day"]
+    assert seen(TokenScope.SUBMIT, "other") == ["tenant:other/day"]
+    assert seen(TokenScope.READ, "default") == ["global/day"]
     assert len(seen(TokenScope.ADMIN, "acme")) == 4
     for scope in (TokenScope.READ, TokenScope.SUBMIT):
         assert gateway.client(scope).put("/v1/budget", json={"daily_limit_usd": 5}).status_code == 403

@@ -1,4 +1,4 @@
-"""The response of ``GET /v1/budget`` for a user's token, which must not learn what other users spend."""
+"""The response of ``GET /v1/budget`` for a customer's or a user's token, which must not learn what others spend."""
 
 from datetime import datetime
 
@@ -14,8 +14,8 @@ from models.money.spending import reserved_within
 from models.money.usage import Calendar, UsageFilter, spending_breakdown
 
 
-def user_budgets(budgets: list[BudgetResponse], reach: Reach, settings: Settings, now: datetime) -> BudgetsResponse:
-    """Describe the token's own `budgets`, with its user's amounts in place of those of the global daily budget."""
+def own_budgets(budgets: list[BudgetResponse], reach: Reach, settings: Settings, now: datetime) -> BudgetsResponse:
+    """Describe the token's own `budgets`, with its tenant's or user's amounts in place of the global ones."""
     today = window_at(Period.DAY, now, settings.budget_timezone)
     response = BudgetsResponse.from_budgets(budgets, today, settings.budget_timezone)
     filters = UsageFilter(today.starts_at, today.ends_at, reach)
@@ -25,5 +25,6 @@ def user_budgets(budgets: list[BudgetResponse], reach: Reach, settings: Settings
     for balance in find_balances([GLOBAL_DAY], now, settings.budget_timezone):
         limit = in_dollars(balance, budget_rate_history(settings), now).limit
         response.daily_limit_usd = "unlimited" if limit is None else limit
-        response.note = "This token sees only its user's spending. Budgets that others share apply too."
+        owner = "tenant" if reach.user_id is None else "user"
+        response.note = f"This token sees only its {owner}'s spending. Budgets that others share apply too."
     return response
