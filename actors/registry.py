@@ -38,7 +38,7 @@ from actors.steps.erase import erase_document
 from actors.steps.ingest import ingest_result
 from actors.steps.ingest_003 import ingest_003
 from actors.steps.send import start_parse, upload_file
-from actors.steps.submit import fetch_source, submit_document
+from actors.steps.submit import fetch_source, receive_submission
 from actors.steps.versions import refresh_versions
 from domain.errors import ParsegateError
 from domain.job.submission import Submission
@@ -64,7 +64,7 @@ class Binding:
 
 BINDINGS: Final[Mapping[ActorName, Binding]] = {
     # Queue "submit": create the job, and store its document.
-    "submit_document": Binding(with_payload(submit_document, Submission), priority_delay_ms=2000),
+    "submit_document": Binding(with_payload(receive_submission, Submission), priority_delay_ms=2000),
     "fetch_source": Binding(with_snapshot(fetch_source), priority_delay_ms=2000),
     # Queue "budget-check": price the job, and reserve its cost.
     "check_budget": Binding(with_snapshot(check_budget), priority_delay_ms=1600),

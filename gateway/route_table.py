@@ -28,6 +28,7 @@ from gateway.v1.admin.limits import LimitsResource
 from gateway.v1.admin.metrics import Metrics
 from gateway.v1.admin.tenants import TenantResource
 from gateway.v1.admin.tokens import TokenItem, Tokens
+from gateway.v1.documents.deletions import Deletions
 from gateway.v1.money.page_counts import PageCounter
 from gateway.v1.routes import command_routes
 from gateway.webhooks.llamaparse import LlamaParseWebhook
@@ -52,6 +53,7 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/webhook/llamaparse/{job_id}": webhook_003,
         "/v1/webhooks/rejected": RejectedWebhooks(dependencies, rejections),
         **command_routes(dependencies, counting),
+        "/v1/deletions": Deletions(dependencies),
         "/v1/deliveries": Deliveries(dependencies),
         "/v1/deliveries/redeliver": BacklogRedelivery(dependencies),
         "/v1/deliveries/{delivery_id:uuid}/redeliver": Redelivery(dependencies),

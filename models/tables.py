@@ -47,7 +47,8 @@ from models.service_tables import (
 class Document(Base):
     """A submitted document.
 
-    The row remains after deletion as a tombstone, so that a redelivered message cannot submit it again.
+    The row remains after deletion as a tombstone, so that a redelivered message cannot submit it again. A tombstone
+    without a job is a block (`models.storage.blocks`).
 
     `request_sha256` is the submission's fingerprint. `raw_sha256` and `raw_bytes` are None until the file is in the
     store. After a correction, `pending_bytes` counts towards the storage quota until then, and `pending_sha256` is the
@@ -639,6 +640,8 @@ class Erasure(Base):
     asked_at = UtcField()
     asked_by = TextField()
     why = TextField()
+    requested_at = OptionalUtcField()
+    """When someone first asked for it. None if only retention did, or if release 0.16 or earlier took the request."""
     is_routine = BooleanField(default=False)
     """Retention deleted the document, and no user asked for that."""
     awaited_rewrite = BigIntegerField(null=True)

@@ -24,7 +24,19 @@ from parsegate_client.errors import (
     UnexpectedResponse,
     WaitTimeout,
 )
-from parsegate_client.records import Artifact, Budget, Event, FileQuote, Job, Page, Quote, Result, Usage, UsageRow
+from parsegate_client.records import (
+    Artifact,
+    Budget,
+    Deletion,
+    Event,
+    FileQuote,
+    Job,
+    Page,
+    Quote,
+    Result,
+    Usage,
+    UsageRow,
+)
 
 if TYPE_CHECKING:
     from parsegate_client.async_client import AsyncClient
@@ -47,6 +59,7 @@ __all__ = [
     "ConfigurationError",
     "Conflict",
     "ConnectionFailed",
+    "Deletion",
     "Event",
     "FileQuote",
     "InvalidRequest",

@@ -1,4 +1,4 @@
-"""Operations on jobs: submit, get, list, wait, cancel and retry."""
+"""Operations on jobs: submit, get, list, wait, cancel, retry and delete."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from parsegate_client._connection import Connection
 from parsegate_client._steps import Operation, Sleep, blocking
 from parsegate_client._uploads import Source, form_fields, is_url, json_fields, name_of, open_source
 from parsegate_client.errors import JobDeferred, ParsegateError, WaitTimeout
-from parsegate_client.records import Job
+from parsegate_client.records import Deletion, Job
 
 FIRST_POLL_S: Final = 0.05
 MAX_POLL_S: Final = 2.0
@@ -23,6 +23,7 @@ MAX_DEFERRED_S: Final = 10.0
 """How long a wait without a timeout tolerates a deferred job. Running jobs may release enough budget by then."""
 
 JobId = str | UUID | Job
+DocumentId = str | int | UUID
 
 
 def job_path(job_id: JobId) -> str:
@@ -117,6 +118,13 @@ def cancel(connection: Connection, job_id: JobId) -> Operation[Job]:
 
 def cancel_unsent(connection: Connection, job_id: JobId) -> Operation[Job]:
     return connection.json("POST", f"{job_path(job_id)}/cancel-unsent", Job.from_json, repeatable=True)
+
+
+def delete_document(
+    connection: Connection, document_id: DocumentId, tenant: str | None, *, block_unseen: bool
+) -> Operation[Deletion]:
+    body = json_fields({"document_id": document_id, "tenant": tenant, "block_unseen": block_unseen})
+    return connection.json("POST", "/v1/deletions", Deletion.from_json, repeatable=True, json=body)
 
 
 def list_page(

@@ -15,13 +15,13 @@ import httpx
 
 from parsegate_client import _jobs, _many, _money, _results
 from parsegate_client._connection import MAX_RETRIES, TIMEOUT_S, Connection
-from parsegate_client._jobs import JobId
+from parsegate_client._jobs import DocumentId, JobId
 from parsegate_client._loop_pools import LoopPools
 from parsegate_client._many import CONCURRENCY, Input, Outcome
 from parsegate_client._results import Destination, Part
 from parsegate_client._steps import Block, Operation, Receive, Send, Sleep, Step, T
 from parsegate_client._uploads import Source, UploadStream
-from parsegate_client.records import Artifact, Budget, Job, Quote, Result, Usage
+from parsegate_client.records import Artifact, Budget, Deletion, Job, Quote, Result, Usage
 
 
 class AsyncClient:
@@ -147,6 +147,12 @@ class AsyncClient:
         If local mode was chosen for the document, the retry stays local unless `fields` has ``upload_local=True``.
         """
         return await self._run(_jobs.retry(self._connection, job_id, {"tier": tier, **fields}, request_id))
+
+    async def delete_document(
+        self, document_id: DocumentId, *, tenant: str | None = None, block_unseen: bool = False
+    ) -> Deletion:
+        """Delete a document by your id for it, and cancel its jobs. Repeating the call is safe."""
+        return await self._run(_jobs.delete_document(self._connection, document_id, tenant, block_unseen=block_unseen))
 
     async def result(self, job_id: JobId, *, include: Collection[Part] = ()) -> Result:
         """Get a job's result. `include` adds any of `items`, `metadata`, `forms` and the list of `artifacts`."""

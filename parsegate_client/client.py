@@ -16,13 +16,13 @@ import httpx
 
 from parsegate_client import _jobs, _many, _money, _results
 from parsegate_client._connection import MAX_RETRIES, TIMEOUT_S, Connection
-from parsegate_client._jobs import JobId
+from parsegate_client._jobs import DocumentId, JobId
 from parsegate_client._many import CONCURRENCY, Input, Outcome
 from parsegate_client._process_pools import ProcessPools
 from parsegate_client._results import Destination, Part
 from parsegate_client._steps import Block, Operation, Receive, Send, Sleep, Step, T
 from parsegate_client._uploads import Source
-from parsegate_client.records import Artifact, Budget, Job, Quote, Result, Usage
+from parsegate_client.records import Artifact, Budget, Deletion, Job, Quote, Result, Usage
 
 
 class _Abandoned(BaseException):
@@ -175,6 +175,17 @@ class Client:
         If local mode was chosen for the document, the retry stays local unless `fields` has ``upload_local=True``.
         """
         return self._run(_jobs.retry(self._connection, job_id, {"tier": tier, **fields}, request_id))
+
+    def delete_document(
+        self, document_id: DocumentId, *, tenant: str | None = None, block_unseen: bool = False
+    ) -> Deletion:
+        """Delete a document by your id for it, and cancel its jobs. Repeating the call is safe.
+
+        Raises:
+            NotFound: no document has this id. With `block_unseen`, the id is refused for good instead, which stops a
+                document whose message is still queued.
+        """
+        return self._run(_jobs.delete_document(self._connection, document_id, tenant, block_unseen=block_unseen))
 
     def result(self, job_id: JobId, *, include: Collection[Part] = ()) -> Result:
         """Get a job's result. `include` adds any of `items`, `metadata`, `forms` and the list of `artifacts`.

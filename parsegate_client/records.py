@@ -112,6 +112,20 @@ class Job(Record):
 
 
 @dataclass(frozen=True, kw_only=True)
+class Deletion(Record):
+    """The answer to a deletion. If the `outcome` is `blocked`, no document had the id, so there is no job.
+
+    For a deleted document, `finished_at` is None until the provider's copy is gone too, and `waits_for` says why.
+    """
+
+    outcome: Literal["deleted", "blocked"]
+    document_id: str
+    job_id: str | None = None
+    finished_at: datetime | None = field(default=None, repr=False)
+    waits_for: str | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Page(Record):
     """A page of a result. A failed page keeps its position. `items` is None unless it was included.
 

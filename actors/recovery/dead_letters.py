@@ -4,23 +4,19 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from threading import Event
 from typing import Final
-from uuid import UUID
 
 from peewee import DatabaseError
 
 from actors.context import Context, log
-from actors.transitions import apply
+from actors.recovery.refusals import record_failed_job
 from domain.errors import Permanent, RequestConflict, StoreUnavailable
-from domain.job.events import Failed
 from domain.job.submission import Submission
 from domain.wire.dead_letters import DEAD_SUBMISSION, MALFORMED_SUBMISSION, DeadLetter, read_refused
 from domain.wire.messages import MessageRefused, validate_message
 from models.admin.dead_letters import open_dead_letters
-from models.db.database import close_connection, transaction
+from models.db.database import close_connection
 from models.jobs import records
-from models.jobs.corrections import Corrects
-from models.leases import LEASE
-from models.tables import Job
+from models.tables import Document
 
 INITIATOR: Final = "dead letters"
 INTERVAL_S: Final = 60.0
@@ -98,42 +94,27 @@ def fail_dead_submission(context: Context, letter: DeadLetter) -> bool:
     # Only the reason code is shown to the sender: the error text may contain paths and values.
     text = f"The submit message could not be processed ({kind}). An operator can replay it from the dead letters."
     error = Permanent(text, reason=DEAD_SUBMISSION)
-    return _fail(context, Submission.model_validate(message.kwargs), error)
+    return record_failed_job(context, Submission.model_validate(message.kwargs), error, initiator=INITIATOR)
 
 
 def _fail_refused(context: Context, letter: DeadLetter, reason: str, cause: str) -> bool:
     refused = read_refused(letter)
-    job = None if refused.document_id is None else records.latest_job(refused.document_id)
-    if job is not None and _is_outdated(letter, job):
+    document = None if refused.document_id is None else records.find_document(refused.document_id)
+    if document is not None and _is_outdated(letter, document):
         return False
-    if job is not None and job.document.deleted_at is not None:
+    if document is not None and document.deleted_at is not None:
         refused = refused.without_user_data()
     # A conflicting message has another submission's id, even if a restored database does not know that one yet.
-    placeholder = refused.placeholder(is_id_taken=job is not None or reason == RequestConflict.reason)
-    return _fail(context, placeholder, Permanent(refused.describe(cause), reason=reason), letter.placeholder_id)
+    placeholder = refused.placeholder(is_id_taken=document is not None or reason == RequestConflict.reason)
+    error = Permanent(refused.describe(cause), reason=reason)
+    return record_failed_job(context, placeholder, error, initiator=INITIATOR, placeholder_id=letter.placeholder_id)
 
 
-def _is_outdated(letter: DeadLetter, job: Job) -> bool:
+def _is_outdated(letter: DeadLetter, document: Document) -> bool:
     """Whether the sender has since resubmitted or deleted the document, so that reporting a failure would mislead."""
-    changed_at = job.document.deleted_at or job.created_at
+    changed_at = document.deleted_at
+    if changed_at is None:
+        job = records.latest_job(document.document_id)
+        assert job is not None
+        changed_at = job.created_at
     return letter.at is None or changed_at > letter.at + TIMESTAMP_PRECISION
-
-
-def _fail(context: Context, submission: Submission, error: Permanent, placeholder_id: UUID | None = None) -> bool:
-    now = context.clock()
-    submission = submission.received_with(context.settings)
-    try:
-        with transaction():
-            accepted = records.accept_submission(
-                submission,
-                initiator=INITIATOR,
-                now=now,
-                due_at=now + LEASE,
-                placeholder_id=placeholder_id,
-                corrects=Corrects.NEVER,
-            )
-            if accepted.created:
-                apply(context, accepted.snapshot, Failed(error=error, initiator=INITIATOR))
-            return accepted.created
-    except RequestConflict:
-        return False

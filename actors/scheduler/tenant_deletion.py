@@ -8,6 +8,7 @@ from typing import Final
 from actors.context import Context, log
 from domain.errors import StoreUnavailable
 from domain.wire.dead_letters import DeadLetter, tenant_of_submission
+from domain.wire.events import EventType
 from domain.wire.messages import QUEUES
 from models.admin.dead_letters import open_dead_letters
 from models.db.database import transaction
@@ -164,5 +165,8 @@ def _finish(context: Context, deletion: TenantDeletion) -> None:
         if contents.has_stored_data(tenant) or contents.pending_erasures(tenant).exists():
             _enter(deletion, Step.DOCUMENTS)
             return
-        deletions.update_deletion(tenant, step=Step.FINISHED, finished_at=context.clock(), due_at=None, waits_for=None)
+        now = context.clock()
+        # Two schedulers may run the last step at once, and only one of them finishes it.
+        if deletions.update_deletion(tenant, step=Step.FINISHED, finished_at=now, due_at=None, waits_for=None):
+            context.events.publish(EventType.TENANT_DELETED, tenant, {"tenant": tenant}, now)
     log.info("tenant deleted", tenant=tenant)

@@ -9,8 +9,17 @@ from typing import Final
 from structlog.contextvars import bind_contextvars
 
 from actors.context import LEASE, Context, log
+from actors.recovery.refusals import refuse_deleted_id
 from actors.transitions import apply, continue_with
-from domain.errors import NotFound, RequestRejected, SourceUnavailable, StorageQuotaExceeded, StoreUnavailable, Waiting
+from domain.errors import (
+    NotFound,
+    RequestConflict,
+    RequestRejected,
+    SourceUnavailable,
+    StorageQuotaExceeded,
+    StoreUnavailable,
+    Waiting,
+)
 from domain.job import events
 from domain.job.callers import Caller
 from domain.job.states import WAITING, JobState
@@ -41,6 +50,19 @@ OUTAGE_RETRY_S: Final = 10.0
 """The retry delay while the object store that holds a source is unavailable."""
 
 
+def receive_submission(context: Context, submission: Submission) -> None:
+    """Handle a submit message with `submit_document`.
+
+    A message for a deleted or blocked id is refused without a dead letter, which would keep its source and metadata.
+    """
+    try:
+        submit_document(context, submission)
+    except RequestConflict:
+        if not records.is_deleted(submission.document_uuid):
+            raise
+        refuse_deleted_id(context, submission, initiator=SUBMITTER)
+
+
 def submit_document(context: Context, submission: Submission) -> None:
     """Create the job for a submission and fetch its document into the store.
 
@@ -48,7 +70,7 @@ def submit_document(context: Context, submission: Submission) -> None:
     the fetch is scheduled.
 
     Raises:
-        RequestConflict: the `document_id` belongs to a different submission that cannot be corrected.
+        RequestConflict: the `document_id` was deleted, or belongs to a different submission that cannot be corrected.
         StoreUnavailable: the submission is not durable, so the message must not be acknowledged.
     """
     now = context.clock()

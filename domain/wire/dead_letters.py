@@ -8,7 +8,7 @@ import re
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from hashlib import sha256
 from itertools import islice
 from typing import Any, Final
@@ -32,6 +32,7 @@ MALFORMED_SUBMISSION: Final = MessageRefused.reason
 """The same for an invalid submission, which would be rejected again on replay."""
 REFUSED_SUBMISSIONS: Final = frozenset({MALFORMED_SUBMISSION, RequestConflict.reason})
 """The reason codes of jobs that only report a refusal. They have no source, so they cannot be retried."""
+REFUSED_FILENAME: Final = "refused submission"
 MAX_SHOWN_CHARS: Final = 64 * 1024
 MAX_CAUSE_CHARS: Final = 350
 """Enough for a conflict and its advice."""
@@ -121,7 +122,7 @@ class RefusedSubmission:
         It shows the given document id if that is not a UUID, and defaults to that document's correlation id. If the id
         is taken it does neither, so that its event cannot be mistaken for that document's.
         """
-        fields = {**self.owner, "document_id": self.letter.placeholder_id, "filename": "refused submission"}
+        fields = {**self.owner, "document_id": self.letter.placeholder_id, "filename": REFUSED_FILENAME}
         if not is_id_taken:
             fields["document_id"] = external_id(self.owner.get("document_id")) or self.letter.placeholder_id
             fields["correlation_id"] = self.owner.get("correlation_id") or self.document_id
@@ -134,6 +135,22 @@ class RefusedSubmission:
         # A URL truncated before its "@" makes the password look like a port, so hide whole URLs.
         detail = re.sub(r"://[^']*", "://...", cause[:MAX_CAUSE_CHARS])
         return f"{detail.removesuffix('.')}. {subject} was refused (dead letter {self.letter.letter_id})."
+
+
+def placeholder_for_deleted(submission: Submission, day: date) -> Submission:
+    """A submission for the failed job of a message whose id was deleted. It has no source, user or `metadata`.
+
+    Identical messages of one day share it. On a later day the message is reported again: it leaves no dead letter, and
+    may be a new file under a reused id.
+    """
+    request = f"{day} {submission.document_uuid} {submission.correlation_id} {submission.fingerprint()}"
+    return Submission(
+        document_id=uuid5(NAMESPACE_OID, request),
+        filename=REFUSED_FILENAME,
+        tenant=submission.tenant,
+        correlation_id=submission.correlation_id,
+        callback_url=submission.callback_url,
+    )
 
 
 def read_refused(letter: DeadLetter) -> RefusedSubmission:

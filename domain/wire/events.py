@@ -26,6 +26,9 @@ class EventType(StrEnum):
     RECOVERED = "service.recovered"
     BATCH_COMPLETED = "batch.completed"
     ENDPOINT_DISABLED = "endpoint.disabled"
+    # Not under `document.`, whose consumers expect a job's fields.
+    DELETION_REQUESTED = "deletion.requested"
+    TENANT_DELETED = "tenant.deleted"
 
 
 class DocumentData(TypedDict):
@@ -163,6 +166,26 @@ class ReceiverData(TypedDict):
     simulated: bool
 
 
+class DeletionData(TypedDict):
+    """Someone deleted a document, even one that had expired, or blocked its id. Retention publishes nothing.
+
+    The ids are as in the document's other events. For a blocked id, `user_id` is the nil UUID unless the token was
+    private.
+    """
+
+    tenant: str
+    document_id: str
+    user_id: str
+    simulated: bool
+
+
+class TenantData(TypedDict):
+    """A tenant's deletion has finished. It stands for all of its documents, which get no events of their own."""
+
+    tenant: str
+    simulated: bool
+
+
 EVENT_DATA_TYPES: Final[Mapping[EventType, type]] = {
     EventType.PARSED: DocumentData,
     EventType.FAILED: DocumentData,
@@ -174,6 +197,8 @@ EVENT_DATA_TYPES: Final[Mapping[EventType, type]] = {
     EventType.RECOVERED: RecoveredData,
     EventType.BATCH_COMPLETED: BatchData,
     EventType.ENDPOINT_DISABLED: ReceiverData,
+    EventType.DELETION_REQUESTED: DeletionData,
+    EventType.TENANT_DELETED: TenantData,
 }
 """The payload type of each event. Every payload also has a `correlation_id`."""
 
@@ -186,7 +211,7 @@ def cloud_event(
     An event that no submission caused uses its own id as the correlation id.
 
     Args:
-        subject: a job or batch id, or the name of a budget or endpoint.
+        subject: a job or batch id, or the name of a budget, endpoint, document or tenant.
         data: JSON values.
         instance: this installation's id.
     """

@@ -67,7 +67,8 @@ class Upload:
         def is_wanted() -> bool:
             last = latest_job(document_id)
             if last is None:
-                wanted = has_room(quotas, submission.tenant, self.content.size)
+                # An id that is known, but has no job, is blocked.
+                wanted = is_new and has_room(quotas, submission.tenant, self.content.size)
             else:
                 wanted = not is_new and self._may_correct(last, submission, quotas)
             self.placed_at = target if wanted else None

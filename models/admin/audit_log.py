@@ -27,6 +27,7 @@ class ChangeKind(StrEnum):
     ENDPOINT_ENABLED = "endpoint.enabled"
     DELIVERY_RESENT = "delivery.sent_again"
     DOCUMENT_DELETED = "document.deleted"
+    DOCUMENT_BLOCKED = "document.blocked"
     DOCUMENT_LOCAL_ONLY = "document.local_only"
     TENANT_DELETED = "tenant.deleted"
     RESTORED = "database.restored"

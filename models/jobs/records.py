@@ -326,7 +326,7 @@ def states_of_document(document_id: UUID) -> list[JobState]:
 
 
 def latest_job(document_id: UUID) -> Job | None:
-    """The newest job of a document, or None."""
+    """The newest job of a document. None if the id is unknown or blocked."""
     with reading():
         return _LATEST.first(document_id)
 
@@ -350,6 +350,12 @@ def find_document(document_id: UUID) -> Document | None:
     with reading():
         found: Document | None = Document.get_or_none(Document.document_id == document_id)
     return found
+
+
+def is_deleted(document_id: UUID) -> bool:
+    """True if the document was deleted, or its id is blocked."""
+    document = find_document(document_id)
+    return document is not None and document.deleted_at is not None
 
 
 def lock_document(document_id: UUID) -> Document:

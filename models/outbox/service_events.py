@@ -1,4 +1,4 @@
-"""Events about the service rather than a document, such as billing discrepancies and provider outages."""
+"""Events that belong to no job, such as billing discrepancies, provider outages and deletions."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

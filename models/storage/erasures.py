@@ -15,7 +15,7 @@ from peewee import fn
 
 from domain.job.states import FINAL
 from domain.job.submission import archive_path, pages_path, parsed_path
-from models.admin.audit_log import ChangeKind, record_change
+from models.admin.audit_log import ChangeKind
 from models.db.database import is_postgres, reading, transaction
 from models.jobs import attempts
 from models.jobs.cancel import cancel_job
@@ -23,8 +23,10 @@ from models.jobs.corrections import superseded_files
 from models.jobs.duplicates import end_sharing
 from models.jobs.records import lock_document, message_columns
 from models.outbox.deliveries import EVENTS
+from models.outbox.service_events import ServiceEvents
 from models.recovery.orphans import find_orphans
 from models.storage import partial_results
+from models.storage.deletion_notices import DeletedDocument, announce_deletion
 from models.storage.purge import ROUTINE_PAUSE, needs_purging, next_rewrite, purge
 from models.storage.store import Store
 from models.tables import Delivery, Document, ErasedItem, Erasure, History, Job, JobWebhook
@@ -76,25 +78,42 @@ class ProviderResource:
 
 
 def open_erasure(document_id: UUID, *, initiator: str, why: str, now: datetime, instance: str, exchange: bool) -> None:
-    """Delete a document: cancel its unfinished jobs and hide it. Idempotent."""
+    """Delete a document on request: cancel its unfinished jobs and hide it. Idempotent.
+
+    The first request is announced, even if the document has already expired.
+    """
     with transaction():
-        if (document := lock_document(document_id)).deleted_at is None:
+        document = lock_document(document_id)
+        if document.deleted_at is None:
             _cancel_jobs(document_id, initiator=initiator, now=now, instance=instance, exchange=exchange)
-            record_change(ChangeKind.DOCUMENT_DELETED, str(document.given_id), initiator=initiator, now=now, after=why)
             _delete(document_id, initiator=initiator, why=why, now=now, is_routine=False)
         else:
             _expedite(document_id, now)
+        if _record_first_request(document_id, now):
+            deleted = DeletedDocument.of(document)
+            events = ServiceEvents(instance, exchange=exchange)
+            announce_deletion(
+                deleted, ChangeKind.DOCUMENT_DELETED, initiator=initiator, why=why, now=now, events=events
+            )
+
+
+def _record_first_request(document_id: UUID, now: datetime) -> bool:
+    """Return False if someone has asked for the deletion before."""
+    query = Erasure.update(requested_at=now).where(Erasure.document == document_id, Erasure.requested_at.is_null())
+    return bool(query.execute())
 
 
 def open_held_erasure(
     document_id: UUID, *, initiator: str, why: str, now: datetime, due_at: datetime, instance: str
 ) -> None:
-    """Like `open_erasure`, for one of many: the erasure waits until `due_at`, and the audit log gets no entry."""
+    """Like `open_erasure`, for one of many: the erasure waits until `due_at`, and is not announced."""
     with transaction():
         if lock_document(document_id).deleted_at is None:
             _cancel_jobs(document_id, initiator=initiator, now=now, instance=instance, exchange=False)
             _blank(document_id, now)
-            Erasure.create(document=document_id, asked_at=now, asked_by=initiator, why=why, due_at=due_at)
+            Erasure.create(
+                document=document_id, asked_at=now, requested_at=now, asked_by=initiator, why=why, due_at=due_at
+            )
 
 
 def _cancel_jobs(document_id: UUID, *, initiator: str, now: datetime, instance: str, exchange: bool) -> None:

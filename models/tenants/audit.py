@@ -16,6 +16,7 @@ from models.tables import Delivery, Document, Erasure
 from models.tenants.contents import BudgetOwner, in_batches
 
 DELETED_URL: Final = "deleted"
+DELETED_ID: Final = "deleted"
 
 
 def blank_audit_log(tenant: str) -> Iterator[None]:
@@ -51,7 +52,10 @@ def _blanked_columns(change: Change, owner: BudgetOwner) -> dict[str, Any]:
     tenant = owner.tenant
     match change.what:
         case ChangeKind.DOCUMENT_DELETED:
-            return _blank_deletion(change, tenant)
+            return _blank_deleted_id(change, tenant) | _blank_owner(change, tenant)
+        case ChangeKind.DOCUMENT_BLOCKED:
+            owner_columns = _blank_owner(change, tenant)
+            return {"subject": DELETED_ID, **owner_columns} if owner_columns else {}
         case ChangeKind.DOCUMENT_LOCAL_ONLY:
             job = find_job(UUID(change.after.removeprefix("job ")))
             return {"subject": str(job.document_id)} if job is not None and job.tenant == tenant else {}
@@ -67,11 +71,20 @@ def _blanked_columns(change: Change, owner: BudgetOwner) -> dict[str, Any]:
             return {}
 
 
-def _blank_deletion(change: Change, tenant: str) -> dict[str, Any]:
+def _blank_deleted_id(change: Change, tenant: str) -> dict[str, Any]:
     # Other tenants may have the same id, so the time tells whose entry this is.
     query = Document.select(Document.document_id, Document.tenant).join(Erasure)
-    query = query.where(Document.external_id == change.subject, Erasure.asked_at == change.at)
+    is_same_time = (Erasure.asked_at == change.at) | (Erasure.requested_at == change.at)
+    query = query.where(Document.external_id == change.subject, is_same_time)
     return next(({"subject": str(document.document_id)} for document in query if document.tenant == tenant), {})
+
+
+def _blank_owner(change: Change, tenant: str) -> dict[str, Any]:
+    """Blank the user of a deletion or a block. Up to release 0.16, an entry named no owner."""
+    if change.before is None or change.before["tenant"] != tenant:
+        return {}
+    user_id = None if change.before["user_id"] is None else DELETED_USER
+    return {"before": {"tenant": tenant, "user_id": user_id}}
 
 
 def _is_own_letter(letter: dict[str, Any], tenant: str) -> bool:

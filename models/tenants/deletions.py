@@ -104,9 +104,10 @@ def _is_due(now: datetime) -> Any:
     return (TenantDeletion.due_at <= now) | (TenantDeletion.due_at > now + 2 * LEASE)
 
 
-def update_deletion(tenant: str, **columns: Any) -> None:
-    """Change an unfinished deletion."""
+def update_deletion(tenant: str, **columns: Any) -> bool:
+    """Change an unfinished deletion. Return False if there is none."""
+    query = TenantDeletion.update(**columns).where(
+        TenantDeletion.tenant == tenant, TenantDeletion.finished_at.is_null()
+    )
     with transaction():
-        TenantDeletion.update(**columns).where(
-            TenantDeletion.tenant == tenant, TenantDeletion.finished_at.is_null()
-        ).execute()
+        return bool(query.execute())

@@ -1,6 +1,6 @@
 """Job ids on the command line, which may be abbreviated."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import click
@@ -41,12 +41,24 @@ def resolve_job_id(client: Client, prefix: str) -> str:
     lowest, highest = id_range(prefix)
     if lowest == highest:
         return str(lowest)
+    return single_job_id(prefix, find_jobs(client, prefix))
+
+
+def find_jobs(client: Client, prefix: str) -> dict[str, Mapping[str, Any] | None]:
+    """Return the first jobs that start with `prefix`, by their ids. A deleted job is None."""
     page = call(client, "GET", "/v1/documents", params={"id_prefix": prefix, "limit": MAX_CANDIDATES_SHOWN + 1})
-    matches = {job["job_id"]: f"{job['state']}  {job['filename']}" for job in page["items"]}
-    matches |= dict.fromkeys(page["deleted_job_ids"], "deleted")
-    if len(matches) == 1:
-        return str(*matches)
+    return {job["job_id"]: job for job in page["items"]} | dict.fromkeys(page["deleted_job_ids"])
+
+
+def single_job_id(prefix: str, jobs: Mapping[str, Mapping[str, Any] | None]) -> str:
+    """Return the id of the only job that `find_jobs` found. Raises `click.ClickException` for none or several."""
+    if len(jobs) == 1:
+        return str(*jobs)
     from parsegate.cli.tables import printable
 
-    candidates = [printable(f"{job_id}  {summary}") for job_id, summary in matches.items()]
+    candidates = [printable(f"{job_id}  {_summary(job)}") for job_id, job in jobs.items()]
     raise click.ClickException(describe_no_single_match(prefix, candidates))
+
+
+def _summary(job: Mapping[str, Any] | None) -> str:
+    return "deleted" if job is None else f"{job['state']}  {job['filename']}"

@@ -133,6 +133,8 @@ LABELS: Final[Mapping[str, Mapping[str, str]]] = {
         "service.recovered": "Service recovered",
         "batch.completed": "Batch completed",
         "endpoint.disabled": "Receiver disabled",
+        "deletion.requested": "Deletion requested",
+        "tenant.deleted": "Tenant deleted",
     },
     "actor": {
         "submit_document": "Accept the document",

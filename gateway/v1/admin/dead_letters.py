@@ -35,7 +35,7 @@ from models.admin.audit_log import ChangeKind, record_change
 from models.admin.dead_letters import open_dead_letters
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.corrections import find_replaced_job, why_not_correctable
-from models.jobs.records import find_job, latest_job
+from models.jobs.records import find_job, is_deleted, latest_job
 
 LIMIT: Final = IntParameter("limit", "Maximum number of dead letters to return per queue.", default=100, maximum=1000)
 FREE_QUEUES: Final = frozenset({"result-ingest", "notify"})
@@ -214,21 +214,24 @@ def estimate_replay(summary: LetterSummary) -> ReplayEstimate:
 
 
 def _estimate_submission_replay(submission: Submission) -> ReplayEstimate:
+    if is_deleted(submission.document_uuid):
+        return ReplayEstimate(
+            ZERO, "the request would be refused because its document was deleted", submission.document_id
+        )
     job = latest_job(submission.document_uuid)
     if job is None:
         return ReplayEstimate(None, "the document is priced when the request is accepted", submission.document_id)
     is_repeat = submission.repeats(job.document.request_sha256)
-    if job.document.deleted_at is None:
-        if not is_repeat and (replaced := find_replaced_job(job.document_id, submission, None)) is not None:
-            return ReplayEstimate(ZERO, "the request was already accepted", job.document.given_id, replaced.job_id)
-        may_correct = not is_repeat or job.reason not in {DEAD_SUBMISSION, JobState.CANCELLED}
-        if may_correct and why_not_correctable(job, submission) is None:
-            explanation = "the document is priced again if the request or its file has changed"
-            return ReplayEstimate(None, explanation, job.document.given_id, job.job_id)
-    if job.document.deleted_at is not None or not is_repeat:
+    if not is_repeat and (replaced := find_replaced_job(job.document_id, submission, None)) is not None:
+        return ReplayEstimate(ZERO, "the request was already accepted", job.document.given_id, replaced.job_id)
+    may_correct = not is_repeat or job.reason not in {DEAD_SUBMISSION, JobState.CANCELLED}
+    if may_correct and why_not_correctable(job, submission) is None:
+        explanation = "the document is priced again if the request or its file has changed"
+        return ReplayEstimate(None, explanation, job.document.given_id, job.job_id)
+    if not is_repeat:
         return ReplayEstimate(
             ZERO,
-            "the request would be rejected again because its document_id was deleted or used for another request",
+            "the request would be rejected again because its document_id was used for another request",
             job.document.given_id,
         )
     if job.reason == DEAD_SUBMISSION:

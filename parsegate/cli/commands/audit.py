@@ -29,8 +29,9 @@ def audit(what: str | None, limit: int, before: int | None, as_json: bool) -> No
     """Show administrative changes, newest first. For a job's history, use 'parsegate jobs show'.
 
     Kinds are budget.limit, budget.increase, mode, limit, token.created, token.changed, token.revoked,
-    secret_key.rotated, drift.explained, endpoint.enabled, delivery.sent_again, document.deleted, document.local_only,
-    tenant.deleted, database.restored, store.accepted, provider.stray_job, dead_letter.replayed and dead_letter.dropped.
+    secret_key.rotated, drift.explained, endpoint.enabled, delivery.sent_again, document.deleted, document.blocked,
+    document.local_only, tenant.deleted, database.restored, store.accepted, provider.stray_job, dead_letter.replayed and
+    dead_letter.dropped.
 
     Example: parsegate audit --what budget.limit
     """

@@ -18,6 +18,7 @@ from parsegate.cli.commands.redo import redo_jobs
 from parsegate.cli.commands.retry import retry_jobs
 from parsegate.cli.connection import call, connect, is_server_down, is_server_running
 from parsegate.cli.data_choice import reads_data
+from parsegate.cli.deletion_targets import resolve_targets
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id, resolve_job_ids
 from parsegate.cli.output import json_option, print_json, print_result
@@ -250,21 +251,25 @@ jobs.add_command(redo_jobs)
 
 
 @jobs.command("delete")
-@click.argument("job_ids", nargs=-1, required=True, type=JOB_ID)
+@click.argument("ids", nargs=-1, required=True)
+@click.option("--tenant", default=None, help="Read every id as that of a document in this tenant.")
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
 @json_option
-def delete_jobs(job_ids: Sequence[str], yes: bool, as_json: bool) -> None:
+def delete_jobs(ids: Sequence[str], tenant: str | None, yes: bool, as_json: bool) -> None:
     """Delete documents permanently, at the provider too.
 
-    Removes each job's file, result and events, and cancels unfinished jobs. Deletion at the provider may finish later;
-    check it with 'parsegate jobs erasure'.
+    Each id is a job's, or your own for a document of the token's tenant. An unknown id is an error, and is not blocked.
 
-    Example: parsegate jobs delete --yes 0b9f6c1e
+    Removes each document's file, result and events, and cancels unfinished jobs. Deletion at the provider may finish
+    later; check it with 'parsegate jobs erasure'.
+
+    Example: parsegate jobs delete --yes 0b9f6c1e report-v1
     """
-    if not yes and not confirm(f"Delete {pluralize(len(job_ids), 'document')} permanently?"):
+    if not yes and not confirm(f"Delete {pluralize(len(ids), 'document')} permanently?"):
         raise click.Abort
     with _advice_that_sends_nothing(), connect() as client:
-        _show_erasures(client, job_ids, "DELETE", "/v1/documents/{}", as_json)
+        targets = resolve_targets(client, ids, tenant)
+        _show_erasures((target.delete(client) for target in targets), as_json=as_json)
 
 
 @jobs.command("erasure")
@@ -277,16 +282,18 @@ def show_erasures(job_ids: Sequence[str], as_json: bool) -> None:
     Example: parsegate jobs erasure 0b9f6c1e
     """
     with connect() as client:
-        _show_erasures(client, job_ids, "GET", "/v1/documents/{}/erasure", as_json)
+        paths = [f"/v1/documents/{job_id}/erasure" for job_id in resolve_job_ids(client, job_ids)]
+        _show_erasures((call(client, "GET", path) for path in paths), as_json=as_json)
 
 
-def _show_erasures(client: Client, job_ids: Sequence[str], method: str, path: str, as_json: bool) -> None:
-    erasures: list[dict[str, Any]] = []
+def _show_erasures(answers: Iterator[Mapping[str, Any]], *, as_json: bool) -> None:
+    """Print the server's answers as they come. If a request fails, the JSON still has those before it."""
+    erasures = []
     try:
-        for job_id in resolve_job_ids(client, job_ids):
-            erasures.append(call(client, method, path.format(job_id)))
+        for erasure in answers:
+            erasures.append(erasure)
             if not as_json:
-                _print_erasure(erasures[-1])
+                _print_erasure(erasure)
     finally:
         if as_json:
             print_json(erasures)
@@ -295,6 +302,9 @@ def _show_erasures(client: Client, job_ids: Sequence[str], method: str, path: st
 def _print_erasure(erasure: Mapping[str, Any]) -> None:
     from parsegate.cli.tables import format_time, printable
 
+    if erasure.get("outcome") == "blocked":
+        click.echo(f"{printable(erasure['document_id'])}  was blocked before it arrived, so there is nothing to delete")
+        return
     click.echo(
         f"{erasure['job_id']}  deleted by {printable(erasure['asked_by'])} at {format_time(erasure['asked_at'])}"
     )

@@ -17,6 +17,7 @@ from domain.job.states import JobState
 from domain.wire.messages import SUBMIT_EXCHANGE
 from models.admin.dead_letters import open_dead_letters
 from models.jobs.redo import create_retry
+from models.storage.erasures import open_erasure
 from models.tables import Delivery, Job
 from tests.support.brokers import working
 from tests.support.database import state_of
@@ -135,6 +136,16 @@ def test_refusal_for_a_taken_id_shares_no_id_with_the_first_job(world, queues, d
     assert world.stats()["jobs_created"] == 1
     with raises_reason(RequestConflict, "nothing_to_retry"):
         create_retry(Job.get(Job.reason == reason), initiator="test", token=None, now=world.now(), due_at=world.now())
+
+
+def test_message_for_a_deleted_id_is_reported_and_leaves_no_dead_letter(world, queues):
+    publish(queues, document_id="letter-1", source=source(world))
+    job = completed_job(world)
+    open_erasure(job.document_id, initiator="test", why="asked", now=world.now(), instance="test", exchange=True)
+    publish(queues, document_id="letter-1", source=source(world, "other"))
+    [event] = until(lambda: failure_events(world), what="an event")
+    assert event["data"]["reason"] == "order_conflict"
+    assert queues.count("submit.XQ") == 0
 
 
 def test_conflict_is_reported_to_its_own_sender(world, queues):

@@ -16,7 +16,7 @@ from tests.integration.local_mode.ways_in import JOB
 ROUTES_WITHOUT_NEW_JOB = f"""
     /webhooks/llamaparse/{{job_id}} /api/v1/webhooks/llamaparse /webhook/llamaparse/{{job_id}}
     /v1/local-choices /v1/local-choices/end /v1/local-only /v1/local-only/search
-    /v1/quote /v1/documents/{JOB}/quote-retry
+    /v1/deletions /v1/quote /v1/documents/{JOB}/quote-retry
     /v1/documents/{JOB}/cancel /v1/documents/{JOB}/cancel-unsent /v1/batches/{{batch_id:uuid}}/cancel
     /v1/documents/{JOB}/claims/{{claim}}
     /api/v2/parse/{{job_id}}/cancel /api/v1/beta/files /api/v1/beta/files/query /v1/files

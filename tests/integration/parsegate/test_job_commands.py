@@ -91,6 +91,50 @@ def test_ambiguous_id_lists_the_candidates_and_changes_nothing(site):
     run(site, "jobs", "delete", "--yes", "abcd", status=1)
 
 
+def living_ids():
+    return sorted(str(job.document.given_id) for job in Job.select().where(Job.erased_at.is_null()))
+
+
+def test_delete_takes_document_ids_and_a_mistyped_one_changes_nothing(site):
+    own_uuid = "11111111-2222-4333-8444-555555555555"
+    job_id = submit(site, "--document-id", "by-job")
+    for document_id in ("report/v1", "beef", own_uuid):
+        submit(site, "--document-id", document_id)
+    run(site, "jobs", "delete", "--yes", job_id, "report/v1", "report/v2", status=1)
+    assert len(living_ids()) == 4
+    for _ in range(2):
+        output = run(site, "jobs", "delete", "--yes", "--json", job_id, "report/v1", "beef", own_uuid).stdout
+        assert {erasure["document_id"] for erasure in json.loads(output)} == {"by-job", "report/v1", "beef", own_uuid}
+    submit(site, "--document-id", "report/v2")
+    assert living_ids() == ["report/v2"]
+
+
+def test_delete_takes_another_tenants_document_id_only_with_the_tenant(site):
+    submit(site, "--document-id", "a", PARSEGATE_TOKEN=site.gateway.token(TokenScope.SUBMIT, "acme"))
+    admin = {"PARSEGATE_TOKEN": site.gateway.token(TokenScope.ADMIN)}
+    assert "--tenant" in run(site, "jobs", "delete", "--yes", "a", status=1, **admin).stderr
+    run(site, "jobs", "delete", "--yes", "a", "--tenant", "acme", **admin)
+    assert living_ids() == []
+
+
+def test_delete_refuses_an_id_that_may_be_a_jobs_or_a_documents(site):
+    numeric = "12345678-0000-4000-8000-000000000000"
+    submit(site, "--document-id", "first", job_id=FIRST)
+    submit(site, "--document-id", "abcd")
+    submit(site, "--document-id", "1233", job_id=numeric)
+    assert FIRST in run(site, "jobs", "delete", "--yes", "abcd", status=1).stderr
+    assert numeric in run(site, "jobs", "delete", "--yes", "1234", status=1).stderr, "it may still be queued"
+    assert living_ids() == ["1233", "abcd", "first"]
+    run(site, "jobs", "delete", "--yes", "abcd", "--tenant", "default")
+    run(site, "jobs", "delete", "--yes", numeric)
+    assert living_ids() == ["first"]
+
+
+def test_delete_of_a_blocked_id_succeeds(site):
+    site.http.post("/v1/deletions", json={"document_id": "late", "block_unseen": True}).raise_for_status()
+    assert "blocked" in run(site, "jobs", "delete", "--yes", "late").stdout
+
+
 def test_search_ignores_case_beyond_ascii_and_finds_a_name_of_hex_digits(site):
     searches = {"müller": "MÜLLER.pdf", "ab" * 16: f"{'AB' * 16}.pdf"}
     job_ids = {text: submit(site, name=name) for text, name in searches.items()}

@@ -24,6 +24,8 @@ EVENTS: Final[Mapping[EventType, str]] = {
     EventType.RECOVERED: "Calls to the provider endpoint resumed.",
     EventType.BATCH_COMPLETED: "The last job of a batch finished.",
     EventType.ENDPOINT_DISABLED: "A callback receiver was disabled after failing for three days.",
+    EventType.DELETION_REQUESTED: "Someone deleted a document, or blocked its id.",
+    EventType.TENANT_DELETED: "A tenant's deletion finished.",
 }
 
 
@@ -121,7 +123,7 @@ def asyncapi() -> dict[str, Any]:
             "id": {**text, "description": "Stays the same when the event is redelivered."},
             "source": text,
             "type": text,
-            "subject": {**text, "description": "The job, batch, budget or endpoint that the event concerns."},
+            "subject": {**text, "description": "The id or name of what the event concerns, such as a job."},
             "time": {**text, "format": "date-time"},
             "datacontenttype": {"const": "application/json"},
             "text": {**text, "description": "Only in budget events: a sentence for people, in Slack's format."},
