@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import Any, Final
 from uuid import UUID, uuid4
 
-from peewee import fn
+from peewee import Case, fn
 
 from domain.errors import NotFound
 from domain.reach import EVERYTHING, Reach
@@ -246,9 +246,11 @@ def mark_delivered(delivery_id: UUID, now: datetime) -> None:
     retry_on_reconnect(lambda: _MARK_DELIVERED.run(now, delivery_id))
 
 
+_BODY_TO_KEEP: Final = Case(Delivery.event_type, [(EventType.DELETION_REQUESTED.value, "")], Delivery.body)
+"""A deleted document's events are erased once they are delivered. Its erasure finds only those of its jobs."""
 _MARK_DELIVERED: Final[Prepared[Any]] = Prepared(
     lambda now, delivery_id: Delivery.update(
-        delivered_at=now, due_at=None, last_error=None, tries=Delivery.tries + 1
+        delivered_at=now, due_at=None, last_error=None, tries=Delivery.tries + 1, body=_BODY_TO_KEEP
     ).where(Delivery.delivery_id == delivery_id, Delivery.due_at.is_null(False)),
     *(Delivery.delivered_at, Delivery.delivery_id),
 )

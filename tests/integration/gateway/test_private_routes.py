@@ -114,6 +114,9 @@ def requests_without_path_ids(other, content):
     yield "POST", "/v1/local-only", {"json": hashes | {"user_id": "bob"}}, 403
     yield "POST", "/v1/local-only", {"json": hashes | {"tenant": "globex"}}, 403
     yield "POST", "/v1/local-only", {"json": hashes | {"document_ids": document_ids}}, 200
+    yield "POST", "/v1/deletions", {"json": {"document_id": "report", "tenant": "globex"}}, 403
+    for stored_id in other.traces & {str(document.document_id) for document in Document.select()}:
+        yield "POST", "/v1/deletions", {"json": {"document_id": stored_id}}, 404
     yield "POST", "/v1/files", {"files": file}, 200
     yield "POST", "/api/v1/beta/files", {"files": file, "data": {"purpose": "parse"}}, 200
     configuration = {"configuration": '{"tier": "cost_effective", "version": "latest"}'}
