@@ -69,14 +69,15 @@ def test_the_guide_works_as_written_and_ctrl_c_leaves_nothing(tmp_path):
         with Program("-euc", in_checkout + consume, folder=tmp_path, executable="bash") as consumer:
             consumer.wait_for("^ready")
             run_commands(in_checkout + publish)
-            consumer.wait_for("^document.parsed report-v1 completed")
+            consumer.wait_for("^indexed report-v1")
             output = run_commands(in_checkout + "".join(commands))
             assert "steady growth" in output
             assert re.search(r"^204\n401\n2 signature.wrong", output, re.MULTILINE)
 
             run_commands(in_checkout + update)
-            consumer.wait_for("^document.parsed report-v2 completed")
-        run_commands(in_checkout + delete)
+            consumer.wait_for("^indexed report-v2")
+            run_commands(in_checkout + delete)
+            consumer.wait_for("^removed report-v1")
         jobs = json.loads(run_commands(in_checkout + "parsegate jobs list -q report-v --json"))["items"]
         assert [job["filename"] for job in jobs] == ["report-v2.pdf"]
 
