@@ -35,10 +35,11 @@ from models.jobs.snapshot import Snapshot, get_snapshot
 from models.storage.placement import placing
 from models.storage.remote.urls import split_s3_url
 from models.storage.s3_sources import read_s3_source
-from models.storage.sources import DEADLINE_S, allowed_paths, is_remote, read_source
+from models.storage.sources import allowed_paths, is_remote, read_source
 from models.storage.store import CHUNK_BYTES, staged_path
 from models.storage.usage import check_not_full, enforce_quota, has_room
 from models.tables import Document, Job
+from parsegate.egress.source_downloads import DEADLINE_S
 
 SUBMITTER: Final = "submit message"
 FETCH_LEASE: Final = timedelta(seconds=DEADLINE_S + 60.0)

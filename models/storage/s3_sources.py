@@ -18,8 +18,8 @@ from domain.settings import Settings
 from models.storage.remote.files import RemoteFiles
 from models.storage.remote.urls import resolve
 from models.storage.source_roots import locate
-from models.storage.sources import DEADLINE_S
 from models.storage.store import WORKER_PATIENCE_S
+from parsegate.egress.source_downloads import DEADLINE_S
 
 
 def read_s3_source(source: str, settings: Settings, raw_path: str) -> Iterator[bytes]:

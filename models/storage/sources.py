@@ -2,7 +2,6 @@
 
 import errno
 import os
-import re
 import stat
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -15,29 +14,21 @@ from urllib.parse import unquote, urlsplit
 
 import httpx
 
-from domain.clock import boot_seconds
 from domain.config.sources import DATABASE_FILE, PRIVATE_FILES, SECRET_KEY_FILE, TOKEN_FILE
 from domain.config.trial_locations import TRIAL_FOLDER, sqlite_path, trial_file
 from domain.errors import RequestRejected, SourceUnavailable
 from domain.settings import Settings
 from domain.system import real_path_of
 from domain.wire.charsets import stated_charset
-from domain.wire.compression import stated_compression
 from models.db.startup import database_url
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import CHUNK_BYTES, FILES, STAGING
 from models.storage.web_pages import HEAD_BYTES, reject_web_page
 from models.trial.open_data import is_aside
-from parsegate.egress.redirects import MAX_REDIRECTS, RedirectCookies, follow_redirects
+from parsegate.egress.source_downloads import check_has_document, open_source
 
-DEADLINE_S: Final = 600.0
-"""The time limit for fetching one document."""
-MIN_BYTES_PER_S: Final = 10 * 1024
-"""The minimum transfer rate of a source, enforced after a grace period."""
 _SERVER_DEFAULT_CHARSET: Final = "iso-8859-1"
 """Apache and Java servlets state this one for files of any encoding."""
-_QUOTED_BYTES: Final = re.compile(r""":? (?:bytearray\()?b['"].*""")
-"""The HTTP client's errors quote a malformed header, which may be a cookie."""
 
 _Prefixes = tuple[str, ...]
 
@@ -207,49 +198,14 @@ def _secret_paths(settings: Settings) -> Sequence[Path]:
 def _read_http(
     source: str, http: httpx.Client, filename: str, on_charset: Callable[[str], None] | None
 ) -> Iterator[bytes]:
-    host = urlsplit(source).hostname
-    # `until` makes all redirects share one deadline, which the job's lease relies on.
-    limits = {"deadline_s": DEADLINE_S, "until": boot_seconds() + DEADLINE_S, "least_bytes_per_s": MIN_BYTES_PER_S}
-
     hops: list[httpx.URL] = []
-    cookies = RedirectCookies()
-
-    def get(url: httpx.URL) -> httpx.Response:
-        hops.append(url)
-        return cookies.send(http, http.build_request("GET", url, extensions=dict(limits)))
-
-    try:
-        with follow_redirects(get, source) as response:
-            host = response.url.host
-            if response.status_code in {408, 425, 429} or response.status_code >= 500:
-                raise SourceUnavailable(f"The source at {host} returned HTTP {response.status_code}.")
-            if response.status_code != 200:
-                raise RequestRejected(
-                    f"The source at {host} returned HTTP {response.status_code}. Check the URL and its permissions.",
-                    reason=f"source_http_{response.status_code}",
-                )
-            if stated_compression(response.headers.get("Content-Encoding", "")):
-                raise RequestRejected(
-                    f"The source at {host} sent an unsupported compressed response. Upload the file instead.",
-                    reason="source_refused",
-                )
-            charset = stated_charset(response.headers.get("Content-Type"))
-            if on_charset and charset and charset != _SERVER_DEFAULT_CHARSET:
-                on_charset(charset)
-            chunks = response.iter_raw(CHUNK_BYTES)
-            head = b"".join(islice(chunks, HEAD_BYTES // CHUNK_BYTES))
-            reject_web_page(hops, response.headers, head, filename)
-            yield head
-            yield from chunks
-    except httpx.TransportError as error:
-        cause = _QUOTED_BYTES.sub("", str(error)) or type(error).__name__
-        raise SourceUnavailable(f"Could not reach {host}: {cause}") from None
-    except httpx.TooManyRedirects:
-        raise RequestRejected(
-            f"The source at {host} redirects more than {MAX_REDIRECTS} times. Submit its final URL.",
-            reason="source_too_many_redirects",
-        ) from None
-    except httpx.InvalidURL:
-        raise RequestRejected(
-            "The source, or an address that it redirects to, is not a valid URL.", reason="source_refused"
-        ) from None
+    with open_source(source, http, lambda request: hops.append(request.url)) as response:
+        check_has_document(response)
+        charset = stated_charset(response.headers.get("Content-Type"))
+        if on_charset and charset and charset != _SERVER_DEFAULT_CHARSET:
+            on_charset(charset)
+        chunks = response.iter_raw(CHUNK_BYTES)
+        head = b"".join(islice(chunks, HEAD_BYTES // CHUNK_BYTES))
+        reject_web_page(hops, response.headers, head, filename)
+        yield head
+        yield from chunks

@@ -24,9 +24,9 @@ from actors.steps.send import CREATE_TIMEOUT_S, MAX_CLAIM_AGE, UPLOAD_LEASE_S
 from domain.ratelimit.policy import ABANDONED_AFTER, EndpointGroup
 from domain.settings import Settings, setting_names
 from llamaparse.session import Timeouts
-from models.storage.sources import DEADLINE_S
 from parsegate.cli import cli
 from parsegate.cli.commands.run import WORKER_BOOT_S
+from parsegate.egress.source_downloads import DEADLINE_S
 from tests.support.docs.markdown import manual
 from tests.support.system import conda
 

@@ -191,7 +191,7 @@ def test_unavailable_source_is_tried_six_times(world: World) -> None:
 
 
 def test_unresponsive_source_times_out_and_is_retried(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("models.storage.sources.DEADLINE_S", 0.3)
+    monkeypatch.setattr("parsegate.egress.source_downloads.DEADLINE_S", 0.3)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         job = world.submit(make_submission(source=f"http://127.0.0.1:{silent.getsockname()[1]}/a.pdf"))
         waiting = records.get_job(job.job_id)
