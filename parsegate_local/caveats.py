@@ -24,6 +24,7 @@ class Caveat(Enum):
     HIDDEN_TEXT = auto()
     UNREAD_PART = auto()
     UNCLOSED_CODE = auto()
+    UNREAD_CHAPTER = auto()
     UNREAD_MESSAGE = auto()
     LARGE_MESSAGE = auto()
     UNREAD_ATTACHMENT = auto()

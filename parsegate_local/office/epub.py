@@ -1,100 +1,106 @@
-"""Rewrites the chapters of an e-book for anydoc, which ignores raised and lowered text and most ways to hide text."""
+"""Reads an e-book as one page: its title, and then each chapter as a web page."""
 
 import posixpath
-import re
+from collections.abc import Iterator, Mapping
 from functools import partial
-from typing import Final, TypeGuard
+from typing import Final
 from urllib.parse import unquote
+from xml.etree.ElementTree import Element
 
-from bs4.element import PageElement, Tag
-
-from parsegate_local.office.package import Package, descendants
+from domain.errors import DocumentRefused
+from domain.job.documents import ParsedPage
+from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.file_types.archives import broken_archive_error
+from parsegate_local.office.package import Package, descendants, parse_xml
 from parsegate_local.text.encoding import declared_encoding, decode_text
-from parsegate_local.web.frames import note_missing_frames
 from parsegate_local.web.linked_files import LinkedFiles
-from parsegate_local.web.lists import number_lists
-from parsegate_local.web.soup import parse_html
-from parsegate_local.web.visibility import apply_styles
+from parsegate_local.web.reader import html_page
+from parsegate_local.writing import markdown_writer
+from parsegate_local.writing.clean_text import clean
 
-_APPLIED_STYLE: Final = re.compile(r"display\s*:\s*none|line-through", re.I)
-"""anydoc would apply these again, whatever their medium, and also where another rule overrides them."""
-_STAND_INS: Final = {"noscript": "div", "select": "div", "option": "p"}
-"""anydoc skips `noscript`, and runs the options of a menu together."""
+_MAX_NAME_CHARACTERS: Final = 80
 
 
-def mark_chapters(package: Package) -> None:
-    """Mark the raised, lowered and struck-out text of each chapter, label its lists, and remove its hidden text."""
-    sheets: set[str] = set()
-    for manifest in [name for name in package.parts if name.lower().endswith(".opf")]:
-        root = package.read_optional(manifest)
-        for item in [] if root is None else descendants(root, "item"):
-            name = _resolve(manifest, item.get("href", ""))
-            if "html" in item.get("media-type", "") and name in package.parts:
-                sheets |= _mark_chapter(package, name)
-    for name in sheets.intersection(package.parts):
-        package.parts[name] = _APPLIED_STYLE.sub("", package.parts[name].decode("latin-1")).encode("latin-1")
+def read_epub(package: Package) -> ParsedPage:
+    """Return the book's text. A chapter whose file is missing gets a warning.
+
+    Raises:
+        DocumentRefused: the book has no chapter or no text, or a chapter exceeds a limit for web pages.
+    """
+    # Books that were made on Windows do not always spell a name in the same case.
+    parts = {name.lower(): content for name, content in package.parts.items()} | package.parts
+    contents_name = _contents_name(parse_xml(parts["meta-inf/container.xml"]))
+    contents = parse_xml(parts[contents_name.lower()])
+    sections = [_title(contents), *_read_chapters(parts, _chapter_names(contents, contents_name))]
+    if not any(section.text for section in sections):
+        raise DocumentRefused(
+            "The book has no text. If it contains only images, convert it to PDF, so that they can be read with OCR.",
+            reason="NO_DATA_FOUND_IN_FILE",
+        )
+    markdown = "\n\n".join(section.markdown for section in sections if section.markdown)
+    text = "\n\n".join(section.text for section in sections if section.text)
+    return ParsedPage(1, markdown_writer.keep_list_numbers(markdown), text)
 
 
-def _mark_chapter(package: Package, name: str) -> set[str]:
-    """Rewrite a chapter, and return the names of its style sheets."""
-    raw = package.parts[name]
-    soup = parse_html(decode_text(raw, declared_encoding(raw)), is_xml=True)
-    links = [link for link in soup.find_all("link") if "stylesheet" in str(link.get("rel")).lower()]
-    sheets = {_resolve(name, str(link.get("href", ""))) for link in links}
-    is_changed = apply_styles(soup, LinkedFiles(name, partial(_read_sheet, package)))
-    is_changed |= number_lists(soup)
-    for tag in soup.find_all(True):
-        is_changed |= _remove_applied_styles(tag)
-        if tag.name in {"ol", "ul"}:
-            is_changed |= _keep_only_items(tag)
-        elif tag.name in _STAND_INS:
-            tag.name = _STAND_INS[tag.name]
-            is_changed = True
-    note_missing_frames(soup, soup.get_text(), LinkedFiles())  # anydoc reads no frame
-    if is_changed:
-        package.parts[name] = soup.encode()
-    return sheets
+def _contents_name(container: Element) -> str:
+    """Return the name of the part that lists the chapters. A book may also hold itself as a PDF."""
+    roots = descendants(container, "rootfile")
+    return next(root.attrib["full-path"] for root in roots if root.get("media-type") != "application/pdf")
 
 
-def _remove_applied_styles(tag: Tag) -> bool:
-    """Return whether the element had any."""
-    is_sheet = tag.name == "style"
-    css, removed = _APPLIED_STYLE.subn("", tag.get_text() if is_sheet else str(tag.get("style", "")))
-    if removed and is_sheet:
-        tag.string = css
-    elif removed:
-        tag["style"] = css
-    return bool(removed)
+def _title(contents: Element) -> ParsedPage:
+    titles = ("".join(title.itertext()) for title in descendants(contents, "title"))
+    text = " ".join(clean(next(titles, "")).split())
+    return ParsedPage(1, markdown_writer.heading(text, 1), text)
 
 
-def _keep_only_items(listing: Tag) -> bool:
-    """Move a list's other content, which anydoc skips, into the item before it. Return whether there was any."""
-    if all(_is_item(child) or not child.get_text().strip() for child in listing.contents):
-        return False
-    stack = listing.contents[::-1]
-    listing.clear()
-    holder = Tag(name="div")
-    listing.insert_before(holder)
-    while stack:
-        child = stack.pop()
-        if _is_item(child):
-            listing.append(child)
-            holder = child
-        elif isinstance(child, Tag) and child.name not in {"ol", "ul"} and any(map(_is_item, child.contents)):
-            stack += child.contents[::-1]
+def _chapter_names(contents: Element, contents_name: str) -> list[str]:
+    """Return the name of each chapter once, in reading order. A page that is only a picture is left out."""
+    items = {item.get("id"): item for item in descendants(contents, "item")}
+    names = []
+    for reference in descendants(contents, "itemref"):
+        identifier = reference.get("idref", "")
+        item = items.get(identifier)
+        if item is not None and not _is_markup(item):
+            item = items.get(item.get("fallback", ""), item)
+        if item is None:
+            names.append(identifier)  # The warning about missing chapters has no better name.
+        elif _is_markup(item) or not item.get("media-type", "").startswith("image/"):
+            path = posixpath.join(posixpath.dirname(contents_name), unquote(item.get("href", "").partition("#")[0]))
+            names.append(posixpath.normpath(path).lstrip("/"))
+    return list(dict.fromkeys(names))
+
+
+def _is_markup(item: Element) -> bool:
+    return item.get("media-type", "").endswith(("html", "xml"))
+
+
+def _read_chapters(parts: Mapping[str, bytes], names: list[str]) -> Iterator[ParsedPage]:
+    missing = []
+    for name in names:
+        if raw := _find(parts, name):
+            files = LinkedFiles(name, partial(_read_sheet, parts))
+            yield html_page(decode_text(raw, declared_encoding(raw)), files, is_xml=True, is_chapter=True)
         else:
-            holder.extend([" ", child])
-    return True
+            missing.append(name)
+    if not missing:
+        return
+    if len(missing) == len(names):
+        raise broken_archive_error()
+    note_caveat(
+        Caveat.UNREAD_CHAPTER,
+        f"The file lacks {len(missing):,} of the book's {len(names):,} chapters. "
+        f"The first is {clean(missing[0])[:_MAX_NAME_CHARACTERS]}. Get a new copy of the book.",
+    )
 
 
-def _is_item(element: PageElement) -> TypeGuard[Tag]:
-    return isinstance(element, Tag) and element.name == "li"
+def _read_sheet(parts: Mapping[str, bytes], address: str) -> str | None:
+    """Return a style sheet. Any other file counts as missing, so that a frame, which is not read, gets its warning."""
+    raw = _find(parts, address.lstrip("/"))
+    if raw is None or raw.lstrip(b"\xef\xbb\xbf \t\r\n").startswith(b"<"):
+        return None
+    return raw.decode("utf-8-sig", errors="replace")
 
 
-def _read_sheet(package: Package, address: str) -> str | None:
-    raw = package.parts.get(address.lstrip("/"))
-    return None if raw is None else raw.decode("utf-8-sig", errors="replace")
-
-
-def _resolve(source: str, link: str) -> str:
-    return posixpath.normpath(posixpath.join(posixpath.dirname(source), unquote(link))).lstrip("/")
+def _find(parts: Mapping[str, bytes], name: str) -> bytes | None:
+    return parts.get(name, parts.get(name.lower()))

@@ -36,7 +36,7 @@ from parsegate_local.office.binary.pictures import has_large_picture
 from parsegate_local.office.binary.prepare import prepare_old_format
 from parsegate_local.office.binary.word_reader import read_doc
 from parsegate_local.office.binary.workbook import check_xlsb
-from parsegate_local.office.epub import mark_chapters
+from parsegate_local.office.epub import read_epub
 from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.markdown import render_page
 from parsegate_local.office.opendocument.document import mark_sheets, read_odp, read_odt
@@ -151,13 +151,13 @@ def _read_package(package: Package, format_name: Format, select_pages: PageSelec
             pages = [read_word(package, main)]
         case "odt":
             pages = [read_odt(package)]
+        case "epub":
+            pages = [read_epub(package)]
         case "odp":
             pages = read_odp(package)
         case _:
             if format_name == "ods":
                 mark_sheets(package)
-            elif format_name == "epub":
-                mark_chapters(package)
             elif format_name == "xlsx":
                 repair_xlsb_formats(package, main)
                 check_xlsb(package, main)

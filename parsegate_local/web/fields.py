@@ -11,18 +11,14 @@ _TYPES_WITHOUT_TEXT: Final = frozenset({"password", "hidden", "file", "image", "
 """A browser never shows their values. It takes any type that it does not know for a text field."""
 
 
-def write_field(tag: Tag) -> bool:
-    """Replace a visible field with its tick or its value, in place. Return whether the element changed."""
+def write_field(tag: Tag) -> None:
+    """Replace a visible field with its tick or its value, in place."""
     if tag.name == "option" and tag.has_attr("selected") and tag.get_text().strip():
         tag.insert(0, f"{TICKED} ")
-        return True
-    text = _shown_value(tag) if tag.name == "input" else ""
-    if not text:
-        return False
-    tag.name = "span"
-    tag.attrs = {}
-    tag.insert(0, text)
-    return True
+    elif tag.name == "input" and (text := _shown_value(tag)):
+        tag.name = "span"
+        tag.attrs = {}
+        tag.insert(0, text)
 
 
 def _shown_value(field: Tag) -> str:

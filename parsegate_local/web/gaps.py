@@ -68,8 +68,8 @@ class Gaps:
             if is_box or (tag.name not in _SHADED_TAGS and _width_em(properties, side) >= _MIN_GAP_EM):
                 tags.add(id(tag))
 
-    def insert_spaces(self, page: Tag) -> bool:
-        """Put a space before each text that follows a gap and would touch the last one. Return whether any did."""
+    def insert_spaces(self, page: Tag) -> None:
+        """Put a space before each text that follows a gap and would touch the last one."""
         texts = list(self._texts_after_gaps(page)) if self._before or self._after else []
         texts += _touching_labels(page)
         spaced = set(map(id, texts))
@@ -79,7 +79,6 @@ class Gaps:
             parent.clear()
             for child in children:
                 parent.append(f" {child}" if id(child) in spaced else child)
-        return bool(texts)
 
     def _texts_after_gaps(self, page: Tag) -> Iterator[NavigableString]:
         last = ""

@@ -44,17 +44,15 @@ def apply_list_style(tag: Tag, properties: Mapping[str, str]) -> None:
         tag.attrs.setdefault("type", "decimal")  # a rule may give the item the number that its list lacks
 
 
-def number_lists(soup: BeautifulSoup) -> bool:
-    """Give each item its number in the attribute `NUMBER`. Return whether a list changed.
+def number_lists(soup: BeautifulSoup) -> None:
+    """Give each item its number in the attribute `NUMBER`.
 
     A list with more than Markdown's digits becomes one with bullets, and each item's text begins with its label.
     """
-    is_changed = False
     for outer in [*soup.find_all("ol"), *soup.find_all("ul")]:
-        is_changed |= _nest_sublists(outer)
+        _nest_sublists(outer)
         if outer.name == "ul" and outer.get("type") in _MARKERS:
             outer.name = "ol"
-            is_changed = True
     for ordered in soup.find_all("ol"):
         items = _items(ordered)
         labels = list(_labels(ordered, items))
@@ -62,19 +60,17 @@ def number_lists(soup: BeautifulSoup) -> bool:
             for item, label in zip(items, labels, strict=True):
                 item[NUMBER] = label
             continue
-        is_changed = True
         ordered.name = "ul"
         for item, label in zip(items, labels, strict=True):
             if label:
                 first_block(item).insert(0, f"{label}. ")
-    return is_changed
 
 
-def _nest_sublists(outer: Tag) -> bool:
-    """Move each list that stands beside an item into that item, as it is shown. Return whether there was any."""
+def _nest_sublists(outer: Tag) -> None:
+    """Move each list that stands beside an item into that item, as it is shown."""
     children = list(outer.contents)
     if not any(map(_is_list, children)) or outer.find("li", recursive=False) is None:
-        return False
+        return
     outer.clear()
     holder = outer
     for child in children:
@@ -86,7 +82,6 @@ def _nest_sublists(outer: Tag) -> bool:
             holder = child
         elif child.get_text().strip():
             holder = outer
-    return True
 
 
 def _is_list(element: PageElement) -> bool:

@@ -25,16 +25,20 @@ _END: Final = "\ufdec"
 _BETWEEN_PARAGRAPHS: Final = re.compile(f"({_START}[^{_START}{_END}]*+{_END}|\n\n)")
 _BETWEEN_TEXT_AND_BLOCK: Final = re.compile(rf"(?<=\S)[^\S\n]*+(?={_START})")
 """A list's item starts no new line itself, because that would leave blank lines between items that are wrapped."""
-_UNWRAPPED: Final = frozenset({"_inline", "a", "b", "strong", "i", "em", "code", "kbd", "samp"})
+_UNWRAPPED: Final = frozenset({"_unwrapped", "_inline", "a", "b", "strong", "i", "em", "code", "kbd", "samp"})
 """Within these, a line end in the source becomes a space."""
 _LATER_LINE: Final = re.compile(r"\n(?=.)")
 _PLAIN_URL: Final = re.compile(r"https?://[^\s<>|\\]+")
 _MARKDOWNIFY: Final[Any] = MarkdownConverter
 
 
-def to_markdown(soup: BeautifulSoup) -> str:
-    """Convert a page. Raises `ValueError` for a heading level with thousands of digits."""
-    return _written(_Converter().convert_soup(soup))
+def to_markdown(soup: BeautifulSoup, *, unwraps_lines: bool) -> str:
+    """Convert a page. With `unwraps_lines`, each line end in the source of a paragraph becomes a space.
+
+    Raises:
+        ValueError: a heading level has thousands of digits.
+    """
+    return _written(_Converter().process_tag(soup, {"_unwrapped"} if unwraps_lines else set()))
 
 
 class _Converter(MarkdownConverter):

@@ -7,7 +7,7 @@ A comment begins only outside tags, scripts and other comments, so the page is s
 
 import re
 from collections.abc import Iterator
-from html import escape
+from html import escape, unescape
 from html.entities import html5
 from typing import Final
 
@@ -132,7 +132,9 @@ class _Scanner:
         if content is None:
             return tag
         if FORMULA_SCRIPT.match(tag):
-            return f"{tag}{escape(_CDATA_MARK.sub('', content))}</script>"
+            is_escaped = self._is_xml and "<![CDATA[" not in content
+            tex = unescape(content) if is_escaped else _CDATA_MARK.sub("", content)
+            return f"{tag}{escape(tex)}</script>"
         if self._is_xml or self._is_in_svg_or_math:
             content = content.replace("<![CDATA[", "").replace("]]>", "")
         if name == "xmp":

@@ -9,6 +9,7 @@ from bs4.element import PageElement, PreformattedString, Tag
 
 from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.web.chapters import TEXT_LABEL, adapt_chapter
 from parsegate_local.web.formulas.large_pages import without_drawings, without_formulas
 from parsegate_local.web.formulas.page import Formulas
 from parsegate_local.web.frames import expand_inner_pages, find_listed_sheets, note_missing_frames
@@ -43,6 +44,7 @@ def html_page(
     *,
     is_frame: bool = False,
     is_mail: bool = False,
+    is_chapter: bool = False,
     is_xml: bool = False,
 ) -> ParsedPage:
     """Return what a browser shows of a page, without running its scripts.
@@ -51,6 +53,7 @@ def html_page(
         files: those that were saved with the page.
         is_frame: it is shown within another page.
         is_mail: it is the body of an e-mail.
+        is_chapter: it is a part of an e-book.
         is_xml: it is XHTML, even if it does not declare that.
 
     Raises:
@@ -75,12 +78,14 @@ def html_page(
     expand_inner_pages(soup)
     formulas = Formulas(soup)
     has_formulas = formulas.take_out()
-    apply_styles(soup, files, is_mail=is_mail)
+    apply_styles(soup, files, is_mail=is_mail, marks_emphasis=is_chapter)
     formulas.write()
     check_table_sizes(soup)
     _drop_unsafe_attributes(soup)
     mark_tasks(soup)
     number_lists(soup)
+    if is_chapter:
+        adapt_chapter(soup)
     text, depth, tags = _visible_text(soup)
     note_missing_frames(soup, text, files, listed_sheets=listed_sheets, is_frame=is_frame)
     # Indented MathML has many lines, which are gone by now.
@@ -88,7 +93,7 @@ def html_page(
     if depth > MAX_DEPTH or _estimate_steps(soup, depth, tags + lines) > MAX_CONVERSION_STEPS:
         return unstructured_page(text)
     try:
-        markdown = to_markdown(soup)
+        markdown = to_markdown(soup, unwraps_lines=is_chapter)
     except ValueError:  # a heading level with thousands of digits
         return unstructured_page(text)
     return ParsedPage(1, markdown=_tidy(markdown).strip(), text=text)
@@ -165,6 +170,8 @@ def _text_parts(tag: Tag, level: int, within: str) -> Iterator[tuple[PageElement
     if tag.name in BLOCK_TAGS or tag.name in CELL_TAGS:
         separator = " " if within == "cell" else "\n"
     yield separator, level, within
+    if TEXT_LABEL in tag.attrs:
+        yield str(tag[TEXT_LABEL]), level, within
     table = read_table(tag) if tag.name == "table" else None
     if table is None or table.is_layout:
         inner = within or ("pre" if tag.name == "pre" else "")

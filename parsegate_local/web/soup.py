@@ -35,7 +35,7 @@ INNER_PAGE_TAG: Final = "INNER-PAGE"
 """Holds a shadow tree or a frame's page, which has styles of its own. The parser writes real names in lower case."""
 LATEX: Final = "LATEX"
 """The attribute of an element that stands for a formula. It is a `div` if the formula has a line of its own."""
-_HEADINGS: Final = frozenset({"h1", "h2", "h3", "h4", "h5", "h6"})
+HEADINGS: Final = frozenset({"h1", "h2", "h3", "h4", "h5", "h6"})
 _ENDS_PARAGRAPH: Final = BLOCK_TAGS.difference(
     *(("body", "br", "caption", "dd", "dt", "li", "option", "summary", "title"), ("tbody", "tfoot", "thead", "tr"))
 )
@@ -83,7 +83,7 @@ class _Soup(BeautifulSoup):
 
     def handle_endtag(self, name: str, nsprefix: str | None = None) -> None:
         """Let the end tag of any heading close an open one, and ignore a stray one in a table."""
-        if name in _HEADINGS and self.tagStack[-1].name in _HEADINGS:
+        if name in HEADINGS and self.tagStack[-1].name in HEADINGS:
             name = self.tagStack[-1].name
         if not self._is_stray_in_table(name):
             super().handle_endtag(name, nsprefix)

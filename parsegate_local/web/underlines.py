@@ -34,16 +34,13 @@ class Underlines:
             self._underlined.add(id(tag))
             self._has_sign |= any(isinstance(child, str) and is_lone_sign(child) for child in tag.contents)
 
-    def restore_signs(self, page: Tag) -> bool:
-        """Replace each sign that alone is underlined, before a number. Return whether there was any."""
+    def restore_signs(self, page: Tag) -> None:
+        """Replace each sign that alone is underlined, before a number."""
         if not self._has_sign:
-            return False
-        is_changed = False
+            return
         for line in _lines(page):
             for index in find_meant_signs(list(map(self._piece, line))):
                 line[index].replace_with(with_meant_sign(line[index]))
-                is_changed = True
-        return is_changed
 
     def _piece(self, text: NavigableString) -> Piece:
         parent = id(text.parent)

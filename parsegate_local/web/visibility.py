@@ -25,6 +25,7 @@ from parsegate_local.web.soup import (
     CELL_TAGS,
     DROPPED_TAGS,
     FIELD_TAGS,
+    HEADINGS,
     INNER_PAGE_TAG,
     LATEX,
     READING_TAGS,
@@ -48,6 +49,7 @@ _MIN_SHIFT_EM: Final = 0.18
 """Text that is moved by less is only aligned with its neighbours."""
 _MAX_SHIFTED_CHARACTERS: Final = 12
 """A longer text that is moved up or down is a label or a button."""
+_BOLD_WEIGHTS: Final = frozenset({"bold", "bolder", "600", "700", "800", "900"})
 _WHITE: Final = (255, 255, 255)
 _NO_HIGHLIGHT: Final = frozenset({"", "none", "transparent", "initial"})
 
@@ -70,29 +72,27 @@ class _Inherited:
         return self.is_visible and self.has_size and (self.colour is None or self.colour != self.background)
 
 
-def apply_styles(soup: BeautifulSoup, files: LinkedFiles, *, is_mail: bool = False) -> bool:
-    """Change a page in place. Return whether anything changed."""
-    is_changed = False
+def apply_styles(soup: BeautifulSoup, files: LinkedFiles, *, is_mail: bool, marks_emphasis: bool) -> None:
+    """Change a page in place. With `marks_emphasis`, text that only a style makes bold or italic is marked too."""
     gaps = Gaps()
     underlines = Underlines()
     stylesheet = Stylesheet(soup, files)
     fading = FadingText(soup, stylesheet)
     # Selectors look at an element's neighbours, so all are matched before the first change.
-    for tag, properties, outer, inherited in list(_styled_tags(soup, stylesheet)):
+    for tag, properties, outer, inherited in list(_styled_tags(soup, stylesheet, marks_emphasis=marks_emphasis)):
         _count_text(fading, tag, properties, inherited)
         if inherited is None:
             _hide(tag)
-            is_changed = True
             continue
         apply_list_style(tag, properties)
         gaps.add(tag, properties, is_flex_item=outer.is_flex)
         underlines.add(tag, properties, is_struck=inherited.marks.is_struck)
-        is_changed |= write_field(tag)
-        is_changed |= _rewrite_text(tag, inherited)
+        write_field(tag)
+        _rewrite_text(tag, inherited)
     if not is_mail:  # a mail program runs no scripts
         fading.warn()
-    is_changed |= underlines.restore_signs(soup)
-    return gaps.insert_spaces(soup) or is_changed
+    underlines.restore_signs(soup)
+    gaps.insert_spaces(soup)
 
 
 def _count_text(fading: FadingText, tag: Tag, properties: Mapping[str, str], inherited: _Inherited | None) -> None:
@@ -113,7 +113,7 @@ def _own_text(tag: Tag) -> str:
 
 
 def _styled_tags(
-    page: Tag, stylesheet: Stylesheet
+    page: Tag, stylesheet: Stylesheet, *, marks_emphasis: bool
 ) -> Iterator[tuple[Tag, dict[str, str], _Inherited, _Inherited | None]]:
     """Yield each element, its properties, what it inherits, and what it passes on, which is None if it is hidden."""
     stack = [(page, stylesheet, _Inherited(Marks(), None, _WHITE))]
@@ -126,6 +126,8 @@ def _styled_tags(
             yield tag, properties, outer, None
         elif tag.name not in _UNMARKED or tag.has_attr(LATEX):
             inherited = _inherit(tag, properties, outer)
+            if marks_emphasis:
+                inherited = replace(inherited, marks=_with_emphasis(inherited.marks, tag, properties, outer.marks))
             if not stylesheet.knows_colours and inherited.background is not None:
                 inherited = replace(inherited, colour=None, background=None)
             yield tag, properties, outer, inherited
@@ -222,6 +224,17 @@ def _inherit(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> _Inh
     return _Inherited(marks, colour, background, is_visible, has_size, font, "flex" in properties.get("display", ""))
 
 
+def _with_emphasis(marks: Marks, tag: Tag, properties: Mapping[str, str], outer: Marks) -> Marks:
+    """Add the emphasis that an element has or inherits. A heading stands out without it."""
+    if tag.name in HEADINGS:
+        return replace(marks, is_bold=False, is_italic=False)
+    weight = properties.get("font-weight", "inherit")
+    style = properties.get("font-style", "inherit")
+    is_bold = outer.is_bold if weight == "inherit" else weight in _BOLD_WEIGHTS
+    is_italic = outer.is_italic if style == "inherit" else style.startswith(("italic", "oblique"))
+    return replace(marks, is_bold=is_bold, is_italic=is_italic)
+
+
 def _with_defaults(tag: Tag, outer: _Inherited) -> _Inherited:
     """Forget the inherited colour or size where a browser may give an element its own."""
     if tag.name in FIELD_TAGS or tag.name == INNER_PAGE_TAG:
@@ -299,11 +312,11 @@ def _parse_colour(value: str) -> _Colour:
         return None
 
 
-def _rewrite_text(tag: Tag, inherited: _Inherited) -> bool:
-    """Mark or remove the text that is directly in an element. Return whether there was any."""
+def _rewrite_text(tag: Tag, inherited: _Inherited) -> None:
+    """Mark or remove the text that is directly in an element."""
     is_plain = inherited.shows_text and inherited.marks == Marks() and not inherited.symbol_font
     if is_plain or not any(map(_is_text, tag.contents)):
-        return False
+        return
     children = list(tag.contents)
     tag.clear()
     for child in children:
@@ -313,7 +326,6 @@ def _rewrite_text(tag: Tag, inherited: _Inherited) -> bool:
             tag.append(inherited.marks.wrap(decode_symbols(inherited.symbol_font, str(child))))
         else:
             tag.append(" ")
-    return True
 
 
 def _is_text(element: PageElement) -> bool:

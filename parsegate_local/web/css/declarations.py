@@ -1,4 +1,4 @@
-"""Reads the CSS properties that decide whether text is visible, set apart, raised or struck out."""
+"""Reads the CSS properties that decide whether text is visible, set apart, raised, emphasized or struck out."""
 
 import re
 from typing import Final, NamedTuple
@@ -19,7 +19,7 @@ OPAQUE: Final = r"""\\.|"(?:[^"\\\n]++|\\.)*+"?|'(?:[^'\\\n]++|\\.)*+'?|\((?<=ur
 _PROPERTIES: Final = {
     **{name: name for name in HIDING_PROPERTIES},
     **{name: name for name in ("float", "vertical-align", "font-family", "bottom", "width", "min-width")},
-    **{name: name for name in ("clip", "clip-path")},
+    **{name: name for name in ("clip", "clip-path", "font-weight", "font-style")},
     **dict.fromkeys(("text-decoration", "text-decoration-line"), "text-decoration"),
     **dict.fromkeys(("animation-name", "-webkit-animation", "-webkit-animation-name"), "animation"),
     **dict.fromkeys(("-webkit-text-stroke", "-webkit-text-fill-color"), "text-shadow"),

@@ -110,21 +110,24 @@ def test_routing_pays_for_a_formula(formula):
     assert routing_reason(f"<p>Take {formula} cup.</p>") == "formula"
 
 
-@pytest.mark.parametrize("name", ["a.html", "a.eml"])
+@pytest.mark.parametrize("name", WEB_FILES)
 @pytest.mark.parametrize(
-    "markup",
+    ("markup", "expected"),
     [
-        "<p>Take <math><msup><mn>10</mn><mn>3</mn></msup><mo>&lt;</mo><mtext>5% or $6</mtext></math>.</p>",
-        f"<p>Take</p>{BLOCK}<p>cup.</p>",
-        f"<h2>Take {HALF}</h2>",
-        f"<table><tr><th>{BLOCK}</th><th>b</th></tr><tr><td>{annotated('|x|')}</td><td>c</td></tr></table>",
+        (
+            "<p>Take <math><msup><mn>10</mn><mn>3</mn></msup><mo>&lt;</mo><mtext>5% or $6</mtext></math>.</p>",
+            r"Take ${10}^{3}<\text{5\% or \$6}$.",
+        ),
+        (f"<p>Take</p>{BLOCK}<p>cup.</p>", "Take\n\n$$\n\\frac{1}{2}\n$$\n\ncup."),
+        (f"<h2>Take {HALF}</h2>", r"## Take $\frac{1}{2}$"),
+        (
+            f"<table><tr><th>{BLOCK}</th><th>b</th></tr><tr><td>{annotated('|x|')}</td><td>c</td></tr></table>",
+            "| $\\frac{1}{2}$ | b |\n| --- | --- |\n| $\\|x\\|$ | c |",
+        ),
     ],
 )
-def test_a_formula_is_written_as_in_a_book(name, markup):
-    page = one_page(WEB_FILES[name](markup), name)
-    book = one_page(epub(markup), "a.epub")
-    assert page.markdown.endswith(book.markdown)
-    assert page.text.replace("\n\n", "\n").endswith(book.text)
+def test_a_formula_is_written_to_suit_its_place(name, markup, expected):
+    assert one_page(WEB_FILES[name](markup), name).markdown.endswith(expected)
 
 
 @pytest.mark.parametrize(
@@ -212,10 +215,10 @@ def test_what_shows_no_formula_gets_no_latex_and_no_warning(markup, expected):
     assert read(markup) == (expected, [])
 
 
-def test_the_formulas_of_a_book_stay_as_they_are():
-    copy = '<span style="position: absolute; width: 1px"><math><mtext>a</mtext></math></span>'
-    markup = f'<p>Take{copy}<script type="math/tex">a &lt; b</script><sup>2</sup></p>'
-    assert one_page(epub(markup), "a.epub").markdown == r"Take$\text{a}$<sup>2</sup>"
+@pytest.mark.parametrize("source", ["a &lt; b", "<![CDATA[a < b]]>"])
+def test_the_script_of_a_formula_in_a_book_is_read_as_xml(source):
+    markup = f'<p>Take <script type="math/tex">{source}</script></p>'
+    assert one_page(epub(markup), "a.epub").markdown == "Take $a < b$"
 
 
 def test_each_of_thousands_of_formulas_stays_in_its_place():
