@@ -94,7 +94,8 @@ def upload_file(context: Context, snapshot: Snapshot) -> None:
         return
     bulkhead = context.bulkheads.uploads
     if not bulkhead.try_acquire(job.job_id, job.tenant, priority=job.priority):
-        records.postpone(job, context.after(UPLOADS_BUSY_WAIT_S), message=UPLOADS_BUSY, counts=False)
+        wait_s = min(UPLOADS_BUSY_WAIT_S, bulkhead.retry_after_s())
+        records.postpone(job, context.after(wait_s), message=UPLOADS_BUSY, counts=False)
         return
     try:
         take_permit(attempt.attempt_id, job.job_id)

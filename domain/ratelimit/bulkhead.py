@@ -14,6 +14,8 @@ RETRY_S: Final = 30.0
 """Seconds until a rejected caller retries, unless a release wakes it first."""
 RETRY_S_PER_WAITER: Final = 0.2
 """Each retry is a message, and a hundred thousand callers may be waiting."""
+KEEP_S: Final = 2.0
+"""How long a permit is kept for a woken waiter. Its message queues behind others, or goes to another process."""
 MAX_WAITING: Final = 10_000
 MIN_SIZE_TO_RESERVE: Final = 3
 """From this size on, one permit is kept for other tenants: a slow server may take ten minutes per document."""
@@ -30,7 +32,8 @@ class Bulkhead:
     """Limits concurrent work that may take minutes, in total and per tenant. It never blocks a thread.
 
     Args:
-        reserves: keep one permit for other tenants. Without that, a tenant waits for the next release.
+        reserves: keep one permit for other tenants. Without that, a tenant waits for the next release, whose permit is
+            then kept for it. Only a caller that ranks as well can take that permit meanwhile.
     """
 
     def __init__(
@@ -41,6 +44,7 @@ class Bulkhead:
         self._reserves = reserves
         self._active = Counter[str]()
         self._waiting: dict[UUID, _Waiter] = {}
+        self._kept_until: dict[tuple[str, int], float] = {}  # by the woken waiter's tenant and priority
         self._grants = itertools.count(1)
         self._last_grant: dict[str, int] = {}
         self._lock = threading.Lock()
@@ -48,7 +52,8 @@ class Bulkhead:
     def try_acquire(self, waiter: UUID, tenant: str, *, priority: int = 0) -> bool:
         """Take a permit, to be returned with `release`. If none is free, remember `waiter` and return False."""
         with self._lock:
-            if self._has_room(tenant):
+            if self._has_room(tenant, priority):
+                self._kept_until.pop((tenant, priority), None)
                 self._active[tenant] += 1
                 self._last_grant[tenant] = next(self._grants)
                 self._waiting.pop(waiter, None)
@@ -63,23 +68,31 @@ class Bulkhead:
             self._active -= Counter([tenant])
             now = self._monotonic()
             self._waiting = {waiter: entry for waiter, entry in self._waiting.items() if entry.forget_at >= now}
-            next_waiter = min(self._waiting, key=self._rank, default=None)
-            if next_waiter is not None:
-                del self._waiting[next_waiter]
+            self._kept_until = {woken: until for woken, until in self._kept_until.items() if until > now}
+            if not self._waiting:
+                return None
+            next_waiter, entry = min(self._waiting.items(), key=lambda one: self._rank(one[1].tenant, one[1].priority))
+            del self._waiting[next_waiter]
+            self._kept_until[entry.tenant, entry.priority] = now + KEEP_S
             return next_waiter
 
     def retry_after_s(self) -> float:
         """Return the seconds that a rejected caller should wait before retrying."""
+        if not self._active:
+            return KEEP_S  # The permits are only kept, so no release may come to wake it.
         return max(RETRY_S, RETRY_S_PER_WAITER * len(self._waiting))
 
-    def _rank(self, waiter: UUID) -> tuple[int, int, int]:
+    def _rank(self, tenant: str, priority: int) -> tuple[int, int, int]:
         """The highest priority is first, then the tenant with the fewest permits, then the one served longest ago."""
-        tenant, priority, _ = self._waiting[waiter]
         return -priority, self._active[tenant], self._last_grant.get(tenant, 0)
 
-    def _has_room(self, tenant: str) -> bool:
-        tenant_limit = self.limit - 1 if self._reserves and self.limit >= MIN_SIZE_TO_RESERVE else self.limit
-        return self._active.total() < self.limit and self._active[tenant] < tenant_limit
+    def _has_room(self, tenant: str, priority: int) -> bool:
+        if self._reserves and self.limit >= MIN_SIZE_TO_RESERVE:
+            return self._active.total() < self.limit and self._active[tenant] < self.limit - 1
+        now, rank = self._monotonic(), self._rank(tenant, priority)
+        is_outranked = any(until > now and self._rank(*woken) < rank for woken, until in self._kept_until.items())
+        # At most one permit is kept, or waiters that went to other processes would leave all of them idle.
+        return self._active.total() < (self.limit - 1 if is_outranked else self.limit)
 
 
 class Bulkheads:
