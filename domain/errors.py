@@ -30,6 +30,7 @@
 `reason` is a stable code (``PDF_IS_BROKEN``, ``http_422``). The message is for people and may change.
 """
 
+import re
 from functools import partial
 from uuid import UUID
 
@@ -264,12 +265,27 @@ SIMULATOR_NO_OCR = "the simulator does not OCR"
 """Part of the simulator's error for a page or a job that failed because it is a scan."""
 
 
-def failure_reason(text: str | None) -> str:
-    """Return the known reason in a provider job's `error_message`, or ``UNKNOWN``."""
+_PROVIDER_CODE = re.compile("[A-Z][A-Z0-9_]{0,63}")
+"""Parsegate's own reasons are in lower case, so a provider's code is never taken for one of them."""
+
+
+def failure_reason(text: str | None, code: str | None = None) -> str:
+    """Return a failed provider job's `error_code`, else the known reason in its `error_message`, else ``UNKNOWN``."""
+    if code and _PROVIDER_CODE.fullmatch(code):
+        return code
     for reason in (*PERMANENT_FAILURES, *TRANSIENT_FAILURES):
         if text and reason in text:
             return reason
     return "UNKNOWN"
+
+
+def is_unlisted_failure(reason: str | None) -> bool:
+    """Whether the provider failed a job without a code, or with one that is not listed here.
+
+    Such a job is not sent again by itself, because it could fail and be billed again.
+    """
+    is_listed = reason in PERMANENT_FAILURES or reason in TRANSIENT_FAILURES
+    return not is_listed and _PROVIDER_CODE.fullmatch(reason or "") is not None
 
 
 def error_for_status(

@@ -269,7 +269,7 @@ def to_provider_job(job: Job, *, server_date: datetime | None = None, cached: bo
         server_date=server_date,
         cost=job.millicredits,
         cached=cached,
-        error=_failure(job.error_message or "") if job.status is JobStatus.FAILED else None,
+        error=_failure(job.error_message or "", job.error_code) if job.status is JobStatus.FAILED else None,
     )
 
 
@@ -304,18 +304,22 @@ def _parse_pages(text: str | None) -> PageSet | None:
         return None
 
 
-def _failure(error_message: str) -> ParsegateError:
+def _failure(error_message: str, error_code: str | None) -> ParsegateError:
     """The error for a failed job. An unknown reason is permanent, because a retry could be billed again."""
-    reason = failure_reason(error_message)
+    reason = failure_reason(error_message, error_code)
     printable = "".join(char if char.isprintable() else " " for char in error_message[: 10 * MAX_FAILURE_CHARS])
     text = " ".join(printable.split())
     if len(text) > MAX_FAILURE_CHARS:
         text = f"{text[: MAX_FAILURE_CHARS - 1]}…"
-    if text in {"", reason}:
-        known = PERMANENT_FAILURES | TRANSIENT_FAILURES
-        text = known.get(reason, text or "The provider failed the job without giving a reason.")
+    known = PERMANENT_FAILURES | TRANSIENT_FAILURES
+    if not text and reason == "UNKNOWN":
+        text = "The provider failed the job without giving a reason."
+    elif text in {"", reason}:
+        text = known.get(reason, reason)
     elif SIMULATOR_NO_OCR in text:
         text = f"The document has pages without text, and {SIMULATOR_NO_OCR}. Only LlamaParse or local OCR reads scans."
+    elif reason in known and reason not in text:
+        text = f"{reason}: {text}"  # Callers whose SDK has no `error_code` search the message for it.
     return (Transient if reason in TRANSIENT_FAILURES else DocumentRefused)(text, reason=reason)
 
 

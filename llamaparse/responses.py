@@ -33,7 +33,7 @@ CHUNK_BYTES: Final = 64 * 1024
 MAX_RETRY_AFTER: Final = timedelta(days=1)
 REDACTED: Final = "[secret]"
 
-_MAY_ECHO_SECRETS: Final = frozenset({"error_message", "error", "name"})
+_MAY_ECHO_SECRETS: Final = frozenset({"error_code", "error_message", "error", "name"})
 """Fields in which the provider may echo the request. The document's text is never redacted."""
 
 _HTML: Final = re.compile(r"<(?:!doctype html|html|head|body|title|h1|p|div|center)[\s>]", re.IGNORECASE)

@@ -108,6 +108,7 @@ class Job(ResponseModel):
     status: JobStatus
     created_at: Timestamp | None = None
     updated_at: Timestamp | None = None
+    error_code: Text | None = None
     error_message: Text | None = None
     name: Text | None = None
     tier: Text | None = None

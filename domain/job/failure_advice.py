@@ -2,17 +2,18 @@
 
 from typing import Final
 
-from domain.errors import SIMULATOR_NO_OCR, TRANSIENT_FAILURES
+from domain.errors import SIMULATOR_NO_OCR, TRANSIENT_FAILURES, is_unlisted_failure
 
-_ADVICE: Final = {
-    "UNKNOWN": "Retry the job. If LlamaParse fails it again, try another tier, or save the file again as a PDF.",
-    **dict.fromkeys(TRANSIENT_FAILURES, "Retry the job later. If it happens again, split the file."),
-}
+_FOR_UNLISTED: Final = "Retry the job. If LlamaParse fails it again, try another tier, or save the file again as a PDF."
+_FOR_TRANSIENT: Final = "Retry the job later. If it happens again, split the file."
 
 
 def with_advice(message: str | None, reason: str | None) -> str | None:
     """Add what to do to a failure of the provider that does not say so, such as ``INTERNAL_ERROR``."""
-    advice = _ADVICE.get(reason or "")
-    if message is None or advice is None or SIMULATOR_NO_OCR in message:
+    if message is None or SIMULATOR_NO_OCR in message:
         return message
-    return f"{message.rstrip('.')}. {advice}"
+    if is_unlisted_failure(reason):
+        return f"{message.rstrip('.')}. {_FOR_UNLISTED}"
+    if reason in TRANSIENT_FAILURES:
+        return f"{message.rstrip('.')}. {_FOR_TRANSIENT}"
+    return message

@@ -80,6 +80,10 @@ class _CropBox(_Section):
     right: _Ratio = None
 
 
+class _Fast(_Section):
+    preserve_typographic_punctuation: _Flag = None
+
+
 class _Html(_Section):
     make_all_elements_visible: _Flag = None
     remove_fixed_elements: _Flag = None
@@ -237,6 +241,7 @@ class _Options(_Section):
     agentic_options: _Agentic | None = None
     crop_box: _CropBox | None = None
     disable_cache: _Flag = None
+    fast_options: _Fast | None = None
     input_options: _Input | None = None
     output_options: _Output | None = None
     page_ranges: _PageRanges | None = None

@@ -62,7 +62,7 @@ def parse_create_request(body: object) -> tuple[dict[str, Any], dict[str, str] |
         if not isinstance(given.get(name), str):
             raise RequestRejected(f"{name} is required.")
     if given.get("fast_options") == {}:
-        del given["fast_options"]  # an SDK field that has no options yet
+        del given["fast_options"]  # It asks for nothing, so the job can reuse the pages of one without it.
     options = {name: value for name, value in given.items() if name not in NON_OPTION_FIELDS}
     ranges = options.get("page_ranges")
     if isinstance(ranges, dict) and isinstance(ranges.get("target_pages"), str):

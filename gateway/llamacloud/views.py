@@ -5,6 +5,7 @@ from pathlib import PurePosixPath
 from typing import Final, Literal, Self
 from uuid import NAMESPACE_URL, UUID, uuid5
 
+from domain.errors import is_unlisted_failure
 from domain.job.coverage import shows_result
 from domain.job.states import JobState
 from domain.money.amounts import to_credits
@@ -38,6 +39,7 @@ STATUS: Final[Mapping[JobState, Status]] = {
 STATES: Final[Mapping[str, Sequence[JobState]]] = {
     status: [state for state, mapped in STATUS.items() if mapped == status] for status in STATUS.values()
 }
+SOURCE_FAILED: Final = "SOURCE_URL_UNREACHABLE"
 MAX_METADATA_ENTRIES: Final = 16
 MAX_METADATA_VALUE: Final = 512
 
@@ -82,6 +84,7 @@ class ParseJobResponse(ResponseModel):
     status: Status
     created_at: Time
     updated_at: Time
+    error_code: str | None
     error_message: str | None
     name: str
     tier: str
@@ -101,6 +104,7 @@ class ParseJobResponse(ResponseModel):
             status=status,
             created_at=job.created_at,
             updated_at=job.updated_at,
+            error_code=_error_code(job) if status == "FAILED" else None,
             error_message=_error_message(job) if status == "FAILED" else None,
             name=job.document.filename,
             tier=job.tier,
@@ -113,12 +117,20 @@ def tenant_project_id(tenant: str) -> UUID:
     return uuid5(NAMESPACE_URL, f"parsegate-tenant:{tenant}")
 
 
-def _error_message(job: Job) -> str:
-    """Return the provider's own message or bare code. Parsegate's reasons are followed by their message."""
+def _error_code(job: Job) -> str | None:
+    """Return the provider's code or Parsegate's reason. None if the provider gave no code."""
     reason = job.reason or "INTERNAL_ERROR"
     if reason.startswith("source_"):
-        return "SOURCE_URL_UNREACHABLE"
-    if job.message and reason.isupper() and (reason == "UNKNOWN" or reason in job.message):
+        return SOURCE_FAILED
+    return None if reason == "UNKNOWN" else reason
+
+
+def _error_message(job: Job) -> str:
+    """Return the provider's own message or bare code. Parsegate's reasons are followed by their message."""
+    reason = _error_code(job) or "UNKNOWN"
+    if reason == SOURCE_FAILED:
+        return reason
+    if job.message and reason.isupper() and (is_unlisted_failure(reason) or reason in job.message):
         return job.message
     return reason if reason.isupper() or not job.message else f"{reason}: {job.message}"
 

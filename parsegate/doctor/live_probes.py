@@ -119,7 +119,7 @@ def probe_failed_job(session: LiveRun, settle_s: float) -> Observation:
         return Observation("refused", f"a broken PDF is refused with {error.status}, before a job exists")
     job = session.wait_until_final(job.id)
     billed = session.cost(job.id, settle_s)
-    reason = failure_reason(job.error_message)
+    reason = failure_reason(job.error_message, job.error_code)
     detail = repr((job.error_message or "")[:200]) if reason == "UNKNOWN" else reason
     message = f"a broken PDF ends as {job.status} ({detail})"
     if billed is None:

@@ -78,12 +78,11 @@ class ReaderJob(ResponseModel):
     def from_job(cls, job: Job) -> Self:
         view = ParseJobResponse.from_job(job)
         error = view.error_message
-        reason = job.reason or "INTERNAL_ERROR"
-        code = "SOURCE_URL_UNREACHABLE" if reason.startswith("source_") else ERROR_CODES.get(reason, reason)
+        code = view.error_code or "UNKNOWN"
         return cls(
             id=view.id,
             status=STATUSES[view.status],
-            error_code=None if error is None else code,
+            error_code=None if error is None else ERROR_CODES.get(code, code),
             error_message=error,
             **reader_completeness(job_with_result(job) if job.state == JobState.COMPLETED else job),
         )

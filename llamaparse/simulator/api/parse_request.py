@@ -253,6 +253,10 @@ class WebhookConfiguration(StrictModel):
         return self.webhook_url is not None and (self.webhook_events is None or event in self.webhook_events)
 
 
+class FastOptions(StrictModel):
+    preserve_typographic_punctuation: bool | None = None
+
+
 class ParseParams(StrictModel):
     tier: Tier
     version: str
@@ -261,7 +265,7 @@ class ParseParams(StrictModel):
     configuration_id: str | None = None
     crop_box: dict[Literal["top", "bottom", "left", "right"], Annotated[float, Field(ge=0, le=1)] | None] | None = None
     disable_cache: bool | None = None
-    fast_options: dict[str, object] | None = None
+    fast_options: FastOptions | None = None
     file_id: str | None = None
     http_proxy: str | None = None
     input_options: InputOptions = InputOptions()

@@ -173,7 +173,11 @@ def _all_reasons() -> dict[str, Reason]:
         found[name] = Reason(words, "DocumentRefused")
     for name, words in errors.TRANSIENT_FAILURES.items():
         found[name] = Reason(f"{words} Parsegate tries once more before the job fails.", "")
-    found["UNKNOWN"] = Reason("Any other failure at the provider. The job's `message` has its explanation.", "")
+    found["UNKNOWN"] = Reason(
+        "The provider failed the job without a code. The job's `message` has its explanation. "
+        "Treat a provider's code that is not listed here, such as `WORKER_CRASH`, the same way.",
+        "",
+    )
     return found
 
 

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from domain.errors import is_unlisted_failure
 from domain.job.documents import UNVERIFIED_WARNING
 from domain.job.states import UNSENT, WAITING, JobState
 from domain.settings import Mode
@@ -23,7 +24,7 @@ PERMANENT_REASONS: Final = frozenset(
     {
         *("UNSUPPORTED_FILE_TYPE", "PDF_IS_PROTECTED", "PDF_IS_BROKEN", "NO_DATA_FOUND_IN_FILE"),
         *("DOCUMENT_TOO_LARGE", "TOO_MANY_PAGES", "document_refused", "call_refused", "order_refused"),
-        *("not_priced", "no_such_pages", "file_empty", "lfs_pointer", "UNKNOWN"),
+        *("not_priced", "no_such_pages", "file_empty", "lfs_pointer"),
     }
 )
 """Failures that the same content and options would probably meet again, and may be billed for."""
@@ -226,4 +227,5 @@ def _is_stopped_by_budget(job: Job) -> bool:
 
 def _is_retryable(job: Job, run: Run) -> bool:
     has_failed = job.has_ended and not job.is_completed
-    return has_failed and (run.retry_all or job.reason not in PERMANENT_REASONS)
+    may_fail_again = job.reason in PERMANENT_REASONS or is_unlisted_failure(job.reason)
+    return has_failed and (run.retry_all or not may_fail_again)

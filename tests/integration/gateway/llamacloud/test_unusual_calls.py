@@ -83,7 +83,6 @@ def test_invalid_parse_request_names_the_problem(gateway: Gateway, said: dict[st
 
 
 def test_empty_options_are_dropped(gateway: Gateway) -> None:
-    """The SDK has a member for options of the tier `fast`, and there are none yet."""
     assert get_job(UUID(created(gateway, fast_options={}))).options == {"version": "latest"}
 
 

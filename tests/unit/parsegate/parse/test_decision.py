@@ -27,6 +27,7 @@ RUNNING = Job(job_id="first", document_id="document", state=JobState.PARSING)
 DEFERRED = replace(RUNNING, state=JobState.DEFERRED)
 CANCELLED = replace(RUNNING, state=JobState.CANCELLED)
 BROKEN = replace(RUNNING, state=JobState.FAILED, reason="PDF_IS_BROKEN")
+CRASHED = replace(BROKEN, reason="WORKER_CRASH")
 TRUNCATED = replace(PAID, truncated=True, remaining_pages="5-8", warnings=("Truncated.",))
 WITH_FAILED_PAGE = replace(PAID, failed_pages=[2], warnings=("Page 2 failed.",))
 FALLBACK = replace(PAID, provenance=Provenance.STAND_IN)
@@ -184,6 +185,7 @@ CASES = {
         collect(FINISHED_RETRY),
     ),
     "broken": (recorded(BROKEN), LIVE, unwritten(BROKEN), collect(BROKEN)),
+    "failed with an unlisted code": (recorded(CRASHED), LIVE, unwritten(CRASHED), collect(CRASHED)),
     "broken, on request": (recorded(BROKEN), RETRY_ALL, unwritten(BROKEN), retry(Reason.FAILED, BROKEN)),
     "refused encoded text, now with the mode real": (
         recorded(BROKEN),
