@@ -97,6 +97,8 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
         return Decision(Action.SUBMIT, Reason.UNPROTECTED_JOB, latest)
     if run.split and not latest.split and _is_stopped_by_budget(latest):
         return Decision(Action.SUBMIT, Reason.NEEDS_SPLIT, latest)
+    if _is_now_read_locally(latest, run, facts):
+        return Decision(Action.SUBMIT, Reason.OTHER_PARSER)
     if _is_retryable(latest, run):
         return _try_again(latest, run, facts)
     if latest.is_completed and latest.warnings and not entry.is_unfinished:
@@ -182,6 +184,12 @@ def _was_bought_since(entry: Entry, result: Job | None) -> bool:
 def _is_local_in_paid_run(job: Job, run: Run) -> bool:
     """Whether a choice made a job local, although this run wants the provider for its input."""
     return job.is_kept_local and run.origin != Origin.LOCAL_PARSER
+
+
+def _is_now_read_locally(job: Job, run: Run, facts: Facts) -> bool:
+    """Whether a job was refused for its type, and a new one gets the file as encoded text, as Outlook's ``.msg``."""
+    was_refused = job.reason == "UNSUPPORTED_FILE_TYPE" and not job.is_completed and not job.has_local_kind
+    return was_refused and facts.has_encoded_text and not run.has_mode_real and not run.has_document_id
 
 
 def _try_again(failed: Job, run: Run, facts: Facts) -> Decision:

@@ -27,6 +27,7 @@ RUNNING = Job(job_id="first", document_id="document", state=JobState.PARSING)
 DEFERRED = replace(RUNNING, state=JobState.DEFERRED)
 CANCELLED = replace(RUNNING, state=JobState.CANCELLED)
 BROKEN = replace(RUNNING, state=JobState.FAILED, reason="PDF_IS_BROKEN")
+UNSUPPORTED = replace(BROKEN, reason="UNSUPPORTED_FILE_TYPE")
 CRASHED = replace(BROKEN, reason="WORKER_CRASH")
 TRUNCATED = replace(PAID, truncated=True, remaining_pages="5-8", warnings=("Truncated.",))
 WITH_FAILED_PAGE = replace(PAID, failed_pages=[2], warnings=("Page 2 failed.",))
@@ -192,6 +193,18 @@ CASES = {
         replace(RETRY_ALL, has_mode_real=True),
         replace(unwritten(BROKEN), has_encoded_text=True),
         submit(Reason.OTHER_PARSER),
+    ),
+    "refused for its type, now encoded text": (
+        recorded(UNSUPPORTED),
+        LIVE,
+        replace(unwritten(UNSUPPORTED), has_encoded_text=True),
+        submit(Reason.OTHER_PARSER),
+    ),
+    "refused for its type, now encoded text with the mode real": (
+        recorded(UNSUPPORTED),
+        replace(LIVE, has_mode_real=True),
+        replace(unwritten(UNSUPPORTED), has_encoded_text=True),
+        collect(UNSUPPORTED),
     ),
     "deferred": (recorded(DEFERRED), LIVE, unwritten(DEFERRED), collect(DEFERRED)),
     "deferred, now split": (recorded(DEFERRED), SPLIT, unwritten(DEFERRED), submit(Reason.NEEDS_SPLIT, DEFERRED)),
