@@ -15,16 +15,16 @@ from pika.exceptions import AMQPError
 
 from llamaparse.simulator import SimulatorSettings, serve
 from parsegate_client import Client
-from tests.chaos.site import client_of, start_together
+from tests.chaos.site import client_of
 from tests.chaos.supervisor import Supervisor
 from tests.support.provider.proxy import provider_proxy
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.system.installation import start_processes
 from tests.support.system.processes import Program
-from tests.support.system.servers import ROOT, Postgres, RabbitMQ
+from tests.support.system.servers import ROOT, RabbitMQ
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.slow, pytest.mark.tier("soak")]
+pytestmark = [pytest.mark.timeout(1500), pytest.mark.tier("soak")]
 
 DOCUMENTS = 200
 SEED = 1
@@ -165,19 +165,19 @@ def has_queued_messages(rabbitmq):
     return any(queue["messages"] for queue in json.loads(listed) if not queue["name"].endswith(".XQ"))
 
 
-def has_unfinished_work(postgres):
-    with psycopg.connect(postgres.url) as connection:
+def has_unfinished_work(postgres_url):
+    with psycopg.connect(postgres_url) as connection:
         return connection.execute(UNFINISHED).fetchone() is not None
 
 
 @pytest.fixture
-def servers(tmp_path):
-    rabbitmq, postgres = RabbitMQ(tmp_path / "rabbitmq"), Postgres(tmp_path / "postgres")
-    with ExitStack() as stack:
-        stack.callback(postgres.stop)
-        stack.callback(rabbitmq.stop)
-        start_together(rabbitmq, postgres)
-        yield rabbitmq, postgres
+def rabbitmq(tmp_path):
+    """A node of the test's own, which it may kill."""
+    node = RabbitMQ(tmp_path / "rabbitmq")
+    try:
+        yield node.start()
+    finally:
+        node.stop()
 
 
 @pytest.fixture
@@ -191,8 +191,9 @@ def provider():
         yield url, bodies
 
 
-def test_index_ends_with_the_living_versions_and_no_blocked_document_is_uploaded(servers, provider, tmp_path):
-    rabbitmq, postgres = servers
+def test_index_ends_with_the_living_versions_and_no_blocked_document_is_uploaded(
+    rabbitmq, postgres_url, provider, tmp_path
+):
     provider_url, request_bodies = provider
     random, index_path = Random(SEED), tmp_path / "index.db"
     with ExitStack() as stack:
@@ -200,11 +201,12 @@ def test_index_ends_with_the_living_versions_and_no_blocked_document_is_uploaded
         started = start_processes(
             supervisor.start,
             rabbitmq.url,
-            postgres.url,
+            postgres_url,
             tmp_path,
             workers=[("worker", "--threads", "4")] * 2,
             simulator=None,
             LLAMA_CLOUD_BASE_URL=provider_url,
+            PARSEGATE_PRIVATE_HOSTS="127.0.0.1",
             PARSEGATE_PARSE_LIMIT="100/1",
             PARSEGATE_UPLOAD_LIMIT="100/1",
             PARSEGATE_DOUBT_SECONDS="10",
@@ -244,7 +246,7 @@ def test_index_ends_with_the_living_versions_and_no_blocked_document_is_uploaded
 
         def is_at_rest():
             return not (
-                has_queued_messages(rabbitmq) or has_unfinished_work(postgres) or has_pending_results(index_path)
+                has_queued_messages(rabbitmq) or has_unfinished_work(postgres_url) or has_pending_results(index_path)
             )
 
         expected = {
@@ -260,7 +262,7 @@ def test_index_ends_with_the_living_versions_and_no_blocked_document_is_uploaded
         assert uploaded >= service.living
         assert uploaded.isdisjoint(blocked)
         assert admin.get("/v1/dead-letters").json()["items"] == []
-        with psycopg.connect(postgres.url) as connection:
+        with psycopg.connect(postgres_url) as connection:
             query = "SELECT tenant, split_part(message, ' ', 2) FROM job WHERE reason = 'order_conflict'"
             assert set(connection.execute(query)) >= blocked, "each blocked message is reported"
 
