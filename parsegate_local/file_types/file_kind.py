@@ -37,7 +37,7 @@ _IMAGE_MAGIC: Final = (
 _PREVIEWED_IMAGE: Final = re.compile(rb"\x89PNG|\xff\xd8\xff|GIF8[79]a|RIFF....WEBP|....ftyp(?:hei[cx]|m[is]f1)", re.S)
 _TIFF_MAGIC: Final = (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")
 _BITMAP_HEADER_BYTES: Final = {b"\x0c\0\0\0", b"\x28\0\0\0", b"\x6c\0\0\0", b"\x7c\0\0\0"}
-_OLE_MAGIC: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
+OLE_MAGIC: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
 _BYTE_ORDER_MARKS: Final = {
     codecs.BOM_UTF8: "utf-8-sig",
     **dict.fromkeys((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE), "utf-32"),
@@ -219,7 +219,7 @@ def _kind_by_magic(head: bytes) -> FileKind | None:
         return "tiff"
     if head.startswith(_IMAGE_MAGIC) or _is_riff_or_heif(head) or _is_bitmap(head) or _SVG.match(head):
         return "image"
-    if head.startswith(_OLE_MAGIC):
+    if head.startswith(OLE_MAGIC):
         return "old_office"
     if head.startswith(b"{\\rtf"):
         return "unknown"

@@ -17,6 +17,7 @@ from parsegate_local.web.linked_files import LinkedFiles
 from parsegate_local.web.reader import html_page
 from parsegate_local.writing import markdown_writer
 from parsegate_local.writing.clean_text import clean
+from parsegate_local.writing.sections import join_sections
 
 _MAX_NAME_CHARACTERS: Final = 80
 
@@ -31,15 +32,13 @@ def read_epub(package: Package) -> ParsedPage:
     parts = {name.lower(): content for name, content in package.parts.items()} | package.parts
     contents_name = _contents_name(parse_xml(parts["meta-inf/container.xml"]))
     contents = parse_xml(parts[contents_name.lower()])
-    sections = [_title(contents), *_read_chapters(parts, _chapter_names(contents, contents_name))]
-    if not any(section.text for section in sections):
+    book = join_sections([_title(contents), *_read_chapters(parts, _chapter_names(contents, contents_name))])
+    if not book.text:
         raise DocumentRefused(
             "The book has no text. If it contains only images, convert it to PDF, so that they can be read with OCR.",
             reason="NO_DATA_FOUND_IN_FILE",
         )
-    markdown = "\n\n".join(section.markdown for section in sections if section.markdown)
-    text = "\n\n".join(section.text for section in sections if section.text)
-    return ParsedPage(1, markdown_writer.keep_list_numbers(markdown), text)
+    return ParsedPage(1, markdown_writer.keep_list_numbers(book.markdown), book.text)
 
 
 def _contents_name(container: Element) -> str:

@@ -2,7 +2,7 @@
 
 import math
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from email.errors import HeaderParseError
 from email.header import decode_header
 from email.message import Message
@@ -17,14 +17,15 @@ from parsegate_local.file_types.pictures import is_picture
 from parsegate_local.file_types.size_limit import LARGE_MAILBOX_ADVICE
 from parsegate_local.file_types.text_kind import is_mailbox
 from parsegate_local.text.encoding import declared_encoding, decode_text
+from parsegate_local.text.mail_fields import list_attachments, list_fields
 from parsegate_local.text.mail_source import read_blocks
 from parsegate_local.text.mailbox import has_message, header_block, is_deleted, split_messages
 from parsegate_local.text.mime import attached_message, decode_payload, message_from_bytes, salvage_payload, subparts
 from parsegate_local.web.linked_files import LinkedFiles, resolve
 from parsegate_local.web.reader import html_page
-from parsegate_local.writing import markdown_writer
 from parsegate_local.writing.clean_text import clean
 from parsegate_local.writing.plain_text import text_page
+from parsegate_local.writing.sections import join_sections
 
 MAX_MARKDOWN_CHARACTERS: Final = MAX_TEXT_BYTES
 """A mailbox that is larger than any other text file may not have a larger result, which is held in memory."""
@@ -40,8 +41,6 @@ _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", 
 _ENCODED_WORDS: Final = re.compile(r"=\?[^?\s]+\?[bq]\?[^?]*\?=(?:\s*=\?[^?\s]+\?[bq]\?[^?]*\?=)*", re.I)
 _FLOWED_LINE: Final = re.compile(r"^(?!>|-- $)(?P<text>.*) \n(?=[^>\n])", re.M)
 """A line such as "The fee rises ", unless it or the next is quoted. One that starts a signature does not continue."""
-_ADDRESS: Final = re.compile(r"<[\w.+=-]++@[a-z0-9]++(?:(?:\.|-++)[a-z0-9]++)*+>", re.A | re.I)
-"""Markdown shows this as a link, and takes none of its signs for markup."""
 
 
 def read_mail(content: BinaryIO, filename: str) -> list[ParsedPage]:
@@ -64,8 +63,15 @@ def read_mail(content: BinaryIO, filename: str) -> list[ParsedPage]:
     if is_mailbox(content, filename) and not is_saved_message:
         sources = _without_deleted(sources)
     sections = _collect(_read_messages(sources), MAX_MARKDOWN_CHARACTERS if is_large else math.inf)
-    markdown = "\n\n".join(section.markdown for section in sections if section.markdown)
-    return [ParsedPage(1, markdown, "\n\n".join(section.text for section in sections if section.text))]
+    return [join_sections(sections)]
+
+
+def encrypted_error() -> DocumentRefused:
+    """Return the error for a mail whose text cannot be had without a key."""
+    return DocumentRefused(
+        "The e-mail is encrypted or wrapped in S/MIME. Save it as PDF from a mail program.",
+        reason="UNSUPPORTED_FILE_TYPE",
+    )
 
 
 def _without_deleted(sources: Iterable[bytearray]) -> Iterator[bytearray]:
@@ -147,13 +153,8 @@ def _message(message: Message) -> Iterator[ParsedPage]:
         return
     yield _headers(message)
     attachments: list[str] = []
-    yield from _parts(message, attachments)
-    yield _fields([("Attachment (not read)", name) for name in attachments])
-    if attachments:
-        note_caveat(
-            Caveat.UNREAD_ATTACHMENT,
-            "Attachments were not read. The result names each one. Save them as files to parse them.",
-        )
+    yield from read_part(message, attachments)
+    yield list_attachments(attachments)
     if has_message(message.epilogue or ""):  # the unseen text after the last part
         note_caveat(
             Caveat.UNREAD_PART,
@@ -164,7 +165,9 @@ def _message(message: Message) -> Iterator[ParsedPage]:
 
 def _headers(message: Message) -> ParsedPage:
     headers = [(name.title(), value) for name, value in message.raw_items()]
-    return _fields([(name, _decode_header(value)) for name in _HEADERS for key, value in headers if key == name])
+    return list_fields(
+        [(name, decode_header_value(value)) for name in _HEADERS for key, value in headers if key == name]
+    )
 
 
 def _is_page(part: Message) -> bool:
@@ -215,18 +218,15 @@ def _is_unread_picture(part: Message) -> bool:
 
 def _address(part: Message) -> str:
     location = next((value for name, value in part.raw_items() if name.lower() == "content-location"), "")
-    return resolve("", _decode_header("".join(map(str.strip, location.splitlines()))))
+    return resolve("", decode_header_value("".join(map(str.strip, location.splitlines()))))
 
 
-def _parts(part: Message, attachments: list[str]) -> Iterator[ParsedPage]:
+def read_part(part: Message, attachments: list[str]) -> Iterator[ParsedPage]:
     """Yield the text of a part, and add the names of its other content to `attachments`."""
     kind = part.get_content_type()
     children = subparts(part)
     if kind in _ENCRYPTED:
-        raise DocumentRefused(
-            "The e-mail is encrypted or wrapped in S/MIME. Save it as PDF from a mail program.",
-            reason="UNSUPPORTED_FILE_TYPE",
-        )
+        raise encrypted_error()
     if kind == "message/rfc822":
         yield from _attached_mail(part, attachments)
     elif kind == "multipart/alternative":
@@ -234,7 +234,7 @@ def _parts(part: Message, attachments: list[str]) -> Iterator[ParsedPage]:
     elif part.get_content_maintype() == "multipart":
         if not children:
             raise DocumentRefused("The e-mail is damaged: its parts cannot be found.", reason="UNSUPPORTED_FILE_TYPE")
-        yield from (section for child in children for section in _parts(child, attachments))
+        yield from (section for child in children for section in read_part(child, attachments))
     elif (kind == "text/plain" or _is_page(part)) and part.get_content_disposition() != "attachment":
         yield _body(part)
     else:
@@ -252,7 +252,7 @@ def _attached_mail(part: Message, attachments: list[str]) -> Iterator[ParsedPage
 def _best_alternative(children: list[Message], attachments: list[str]) -> list[ParsedPage]:
     """Return the last version that has text. Senders put the richest one last."""
     for child in reversed(children):
-        sections = list(_parts(child, attachments))
+        sections = list(read_part(child, attachments))
         if any(section.text.strip() for section in sections):
             return sections
     return []
@@ -275,7 +275,7 @@ def _text(part: Message) -> str:
     return decode_text(raw, part.get_content_charset(), declared)
 
 
-def _decode_header(value: str) -> str:
+def decode_header_value(value: str) -> str:
     """Decode raw 8-bit text and encoded words (RFC 2047). An encoded word that is damaged stays as it is."""
 
     def decode_words(words: re.Match[str]) -> str:
@@ -294,15 +294,5 @@ def _filename(part: Message) -> str:
     decoded = Message()
     for name, value in part.raw_items():
         if name.lower() in {"content-type", "content-disposition"}:
-            decoded[name] = _decode_header(value)
+            decoded[name] = decode_header_value(value)
     return " ".join(clean(decoded.get_filename() or "").split())
-
-
-def _escape(value: str) -> str:
-    return markdown_writer.inline(_ADDRESS.sub(lambda address: markdown_writer.verbatim(address[0]), value))
-
-
-def _fields(fields: Sequence[tuple[str, str]]) -> ParsedPage:
-    lines = [(name, value, _escape(value)) for name, value in fields if value]
-    markdown = "\n".join(f"- **{name}:** {escaped}" for name, _, escaped in lines)
-    return ParsedPage(1, markdown, "\n".join(f"{name}: {value}" for name, value, _ in lines))

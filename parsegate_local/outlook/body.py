@@ -1,0 +1,90 @@
+"""Reads the body of an item, which may be stored as HTML, as RTF and as plain text."""
+
+from functools import partial
+from typing import Final
+
+lazy import compressed_rtf
+lazy import ottertf
+
+from domain.errors import DocumentRefused
+from domain.job.documents import ParsedPage
+from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.office.reader import translated_errors
+from parsegate_local.office.rtf.reader import read_rtf
+from parsegate_local.outlook.code_pages import charset_of
+from parsegate_local.outlook.properties import Properties, Tag
+from parsegate_local.text.encoding import declared_encoding, decode_text
+from parsegate_local.web.reader import html_page
+from parsegate_local.writing.clean_text import clean
+from parsegate_local.writing.plain_text import text_page
+
+_NATIVE_HTML: Final = 3
+"""The value of `Tag.NATIVE_BODY` if the other bodies were made from the HTML."""
+
+
+def read_body(item: Properties) -> ParsedPage:
+    """Return the richest body that has text. Raises `DocumentRefused` if it exceeds a limit."""
+    rtf = _decompress(item.binary(Tag.RTF_BODY))
+    readers = [partial(_html, item), partial(_rtf, rtf)]
+    is_written_as_rtf = _is_ordinary_rtf(rtf) and item.number(Tag.NATIVE_BODY) != _NATIVE_HTML
+    for read in reversed(readers) if is_written_as_rtf else readers:
+        body = read()
+        if body.text.strip():
+            return body
+    return text_page(1, clean(item.text(Tag.TEXT_BODY, _internet_charset(item)) or item.text(Tag.REPORT_TEXT)))
+
+
+def _html(item: Properties) -> ParsedPage:
+    charset = _internet_charset(item)
+    raw = item.binary(Tag.HTML_BODY).rstrip(b"\0")
+    markup = decode_text(raw, charset, declared_encoding(raw)) if raw else item.text(Tag.HTML_BODY, charset)
+    return html_page(markup, is_mail=True)
+
+
+def _internet_charset(item: Properties) -> str | None:
+    return charset_of(item.number(Tag.INTERNET_CODE_PAGE))
+
+
+def _decompress(stored: bytes) -> bytes:
+    """Return the RTF, or no bytes if it is missing or damaged."""
+    if not stored:
+        return b""
+    try:
+        return bytes(compressed_rtf.decompress(stored)).rstrip(b"\0")
+    except MemoryError:
+        raise
+    except Exception:  # noqa: BLE001 - the library raises no narrower class
+        _note_unread_rtf()
+        return b""
+
+
+def _is_ordinary_rtf(rtf: bytes) -> bool:
+    """Whether there is RTF that is more than a wrapper around HTML or plain text."""
+    return bool(rtf) and ottertf.detect_content_type(rtf) is ottertf.ContentType.NATIVE_RTF
+
+
+def _rtf(rtf: bytes) -> ParsedPage:
+    if not rtf:
+        return ParsedPage(1)
+    try:
+        with translated_errors():
+            return read_rtf(rtf) if _is_ordinary_rtf(rtf) else _wrapped_body(rtf)
+    except DocumentRefused, ottertf.OtteRTFError:
+        _note_unread_rtf()
+        return ParsedPage(1)
+
+
+def _wrapped_body(rtf: bytes) -> ParsedPage:
+    inner = ottertf.deencapsulate(rtf)
+    body = text_page(1, clean(inner.body)) if inner.html is None else html_page(inner.html, is_mail=True)
+    has_invalid_bytes = any(found.code == ottertf.DiagnosticCode.UNDECODABLE_BYTES for found in inner.diagnostics)
+    if has_invalid_bytes and "\ufffd" in body.text:
+        note_caveat(Caveat.GUESSED_ENCODING, "Some bytes of the text are invalid in its encoding, and were replaced.")
+    return body
+
+
+def _note_unread_rtf() -> None:
+    note_caveat(
+        Caveat.DAMAGED_ITEM,
+        "The formatted text of the e-mail is damaged or too large, so tables and other text may be missing.",
+    )
