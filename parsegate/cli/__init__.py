@@ -62,7 +62,7 @@ COMMAND_GROUPS: Final = {
     },
     "Find and fix problems": {
         "doctor": LazyCommand("commands.doctor", "doctor", "Check settings and dependencies."),
-        "local": LazyCommand("commands.local", "local", "List or remove the places that stay local."),
+        "local": LazyCommand("commands.local", "local", "Keep folders and files from being uploaded."),
         "audit": LazyCommand("commands.audit", "audit", "Show changes to budgets, modes, limits and tokens."),
         "drifts": LazyCommand("commands.drifts", "drifts", "List and explain billing discrepancies."),
         "webhooks": LazyCommand("commands.webhooks", "webhooks", "Inspect callbacks and rejected webhooks."),

@@ -7,16 +7,11 @@ from typing import Any, Final
 
 import click
 
-from domain.config.sources import TOKEN_FILE
 from domain.errors import BadSetting
 from domain.job.local_switch import PROVIDER_MODES
 from domain.settings import Mode, Settings
-from parsegate.cli.connection import call, uses_server_of_data_dir
-from parsegate.cli.local_memory.choices import Choices
-from parsegate.cli.local_memory.files import File
-from parsegate.cli.local_memory.home import HomeLog
-from parsegate.cli.local_memory.server_choices import ServerChoices, older_server
-from parsegate.runtime.data_folder import read_line
+from parsegate.cli.connection import call
+from parsegate.cli.local_memory.server_choices import older_server
 from parsegate_client import Client
 
 STAYS_LOCAL: Final = "This command's settings choose local mode, so this is local, although the server is not."
@@ -35,6 +30,11 @@ def read_status(client: Client) -> dict[str, Any]:
     if "version" not in status:
         raise older_server(client)
     return status
+
+
+def chooses_local_mode(given: Mode | None, settings: Settings) -> bool:
+    """Whether a command's flag or its own setting chooses local mode, whatever the server's mode is."""
+    return given is Mode.LOCAL or (given is None and settings.names_local_mode)
 
 
 def fields_for_inputs(arguments: Iterable[str], given: Mode | None) -> dict[str, Any]:
@@ -93,7 +93,7 @@ class CommandMode:
             given,
             is_local=is_local,
             is_local_by_choice=is_choice,
-            is_own_choice=given is Mode.LOCAL or (given is None and settings.names_local_mode),
+            is_own_choice=chooses_local_mode(given, settings),
             overrides_server=given is None and is_local and not is_server_local,
             has_upload_flag=upload_local,
             obeys_switch=given in PROVIDER_MODES and not is_server_local,
@@ -119,23 +119,3 @@ class CommandMode:
     def keep_local_fields(self) -> dict[str, Any]:
         """What keeps a submission or a retry local, and says whether this command chose that."""
         return {"keep_local": True, "inherits_choice": not self.is_own_choice}
-
-
-def is_users_installation(settings: Settings) -> bool:
-    """Whether a command uses its data directory's running server as the owner, and so writes choices at home.
-
-    Any other server or token may be another tenant's, whose choices must not bind this user's other work.
-    """
-    token = settings.client_token
-    is_owner = token is None or token.get_secret_value() == read_line(settings.data_dir / TOKEN_FILE)
-    return is_owner and uses_server_of_data_dir(settings)
-
-
-def hand_over_local_files(client: Client, settings: Settings) -> None:
-    """Tell the user's own server all choices of the home directory, before a command acts on stored files."""
-    if not is_users_installation(settings):
-        return
-    home = HomeLog()
-    choices = Choices(ServerChoices(client), home, is_own=True, dry_run=False)
-    known = choices.find([], home.chosen_contents())
-    choices.share([File(content) for content in known.kept_local])

@@ -49,6 +49,12 @@ def record_key_use(settings: Settings) -> None:
                 os.write(note.fileno(), f"{json.dumps(str(folder))}\n".encode())
 
 
+def list_data_directories() -> list[Path]:
+    """The user's data directories that have used an API key, and so may have jobs for the provider."""
+    with locked_note(NOTE_FILE, may_write=False) as note:
+        return list(dict.fromkeys(_read_folders(note)))
+
+
 def _fingerprint(settings: Settings) -> str | None:
     """None without a key, or if the ledger is not in the data directory."""
     if settings.api_key is None or settings.database_url is not None:

@@ -14,11 +14,12 @@ from domain.settings import Mode
 from parsegate.cli.budget_time import format_budget_time
 from parsegate.cli.commands.money import file_part, warn_of_keys
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
-from parsegate.cli.commands.submissions import FileSubmission, plan_submissions, quote_submissions
+from parsegate.cli.commands.submissions import SubmissionPlan, plan_submissions, quote_submissions
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import mode_name, pluralize, sentence
-from parsegate.cli.local_mode import OVERTAKEN, CommandMode, upload_local_option
+from parsegate.cli.local_memory.notes import HAS_BECOME_LOCAL
+from parsegate.cli.local_mode import OVERTAKEN, upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate.cli.submission_options import check_document_id, form_fields, submission_options
 from parsegate_client import APIError, AuthenticationError, Client
@@ -60,7 +61,7 @@ def submit(
     """Submit documents for parsing.
 
     A file for which local mode was chosen earlier stays local, until you add --upload-local or --mode real. One that
-    the server knows as local-only, or that is in a place of that tag (parsegate local list), gets the tag.
+    the server knows as local-only, or that is in a private folder (parsegate local add), gets the tag.
 
     Example: parsegate submit policy.pdf --wait
     """
@@ -74,7 +75,7 @@ def submit(
         if dry_run:
             quote_submissions(plan.submissions, as_json)
             return
-        jobs, failure = _submit_all(client, plan.submissions, plan.mode)
+        jobs, failure = _submit_all(client, plan)
         if failure is None:
             plan.end_choices()
         if wait and failure is None:
@@ -95,15 +96,17 @@ def submit(
         sys.exit(1)
 
 
-def _submit_all(
-    client: Client, submissions: Sequence[FileSubmission], mode: CommandMode
-) -> tuple[list[dict[str, Any]], BaseException | None]:
+def _submit_all(client: Client, plan: SubmissionPlan) -> tuple[list[dict[str, Any]], BaseException | None]:
     """Submit files in order until one fails. Return the jobs created and the error, if any."""
+    from parsegate.cli.tables import printable
+
     jobs: list[dict[str, Any]] = []
-    for submission in submissions:
+    for submission in plan.submissions:
         try:
-            if not submission.stays_local and mode.is_overtaken(client):
+            if not submission.stays_local and plan.mode.is_overtaken(client):
                 return jobs, RequestConflict(OVERTAKEN, reason="stays_local")
+            if not submission.stays_local and plan.has_become_local(submission.path):
+                return jobs, RequestConflict(printable(f"{submission.path}: {HAS_BECOME_LOCAL}"), reason="stays_local")
             jobs.append(_submit(client, submission.path, submission.fields))
         except (ParsegateError, ClientError, KeyboardInterrupt) as error:
             return jobs, error

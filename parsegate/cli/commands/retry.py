@@ -13,7 +13,8 @@ from parsegate.cli.commands.parameters import Choice, confirm
 from parsegate.cli.connection import call, connect
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_ids
-from parsegate.cli.local_mode import hand_over_local_files, read_status, upload_local_option
+from parsegate.cli.local_memory.installation import hand_over_local_files
+from parsegate.cli.local_mode import read_status, upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate.cli.unknown_tenant import warn_if_unknown
 from parsegate_client import Client, Conflict, InvalidRequest, NotFound, PermissionDenied

@@ -13,17 +13,19 @@ from domain.errors import RequestRejected
 from domain.job.known_files import KnownFiles, Restriction, restricted_fields
 from domain.job.local_only import has_local_only_tag
 from domain.job.non_documents import NON_DOCUMENT_WARNING
-from domain.settings import Mode, read_settings
+from domain.settings import Mode, Settings, read_settings
 from parsegate.cli.commands.money import show_quote
 from parsegate.cli.connection import uses_server_of_data_dir
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.local_memory import notes
 from parsegate.cli.local_memory.choices import Choices
+from parsegate.cli.local_memory.data_directories import pass_on_choice, pass_on_tag
 from parsegate.cli.local_memory.files import File, Spelling
 from parsegate.cli.local_memory.home import HomeLog
+from parsegate.cli.local_memory.installation import open_token_log
 from parsegate.cli.local_memory.places import Places, find_public_copies
-from parsegate.cli.local_memory.server_choices import ServerChoices
-from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, fields_for_inputs, is_users_installation, read_status
+from parsegate.cli.local_memory.server_choices import ServerChoices, tag_documents
+from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, fields_for_inputs, read_status
 from parsegate.cli.parse.server.joined_server import PlanPrice, keep_to_own_budget
 from parsegate_client import Client
 
@@ -40,10 +42,16 @@ class FileSubmission(NamedTuple):
 
 
 class SubmissionPlan(NamedTuple):
-    """A command's submissions. `end_choices` must be called once the server has accepted them all."""
+    """A command's submissions.
+
+    Attributes:
+        has_become_local: whether a file has been made local since the plan. Ask it before each upload.
+        end_choices: must be called once the server has accepted all submissions.
+    """
 
     mode: CommandMode
     submissions: list[FileSubmission]
+    has_become_local: Callable[[Path], bool] = lambda _: False
     end_choices: Callable[[], None] = lambda: None
 
 
@@ -60,7 +68,7 @@ def plan_submissions(
 
     Raises:
         BadSetting: the server is too old, or `upload_local` could have no effect.
-        RequestRejected: a file cannot be read, or the files exceed the command's own budget.
+        RequestRejected: a file or a mark cannot be read, or the files exceed the command's own budget.
     """
     settings = read_settings()
     status = read_status(client)
@@ -75,36 +83,52 @@ def plan_submissions(
     named = [File(sha256, spelling.paths_of(str(path)), True) for path, sha256 in zip(files, hashes, strict=True)]
     home = HomeLog()
     places = Places(home, dry_run=dry_run)
-    is_own = is_users_installation(settings)
-    choices = Choices(ServerChoices(client, fields.get("user_id")), home, is_own=is_own, dry_run=dry_run)
+    server = ServerChoices(client, fields.get("user_id"))
+    choices = Choices(server, home, token_log=open_token_log(settings), dry_run=dry_run)
     if has_local_only_tag(fields.get("tags", ())):
         if not dry_run:
             places.make([], named)
             choices.list_contents(hashes)
+            tag_documents(client, hashes, fields.get("user_id"))
+            pass_on_tag(settings, hashes, _note)
             _note_places(places, home)
         return SubmissionPlan(mode, [FileSubmission(path, shared) for path in files])
+    by_path = dict(zip(files, named, strict=True))
+    _check_marks(by_path, places)
     known = choices.find(named)
     _tag_placed(named, places, choices, known, shared)
     untagged = [file for file in named if file.content not in known.tagged]
-    if mode.is_local_by_choice and not dry_run:
-        _choose(untagged, mode, choices, may_repeat="document_id" in fields)
-        if given is Mode.LOCAL and untagged and (home.has_failed_to_write or not is_own):
-            _note(notes.describe_reach(is_own=is_own, has_output_folder=False))
-    elif not mode.uploads_local:
-        choices.share([file for file in untagged if file.content in known.kept_local])
+    chosen = [file for file in untagged if mode.is_local_by_choice or file.content in known.kept_local]
+    choices.remember(chosen, mode, repeated=set(chosen) if "document_id" in fields else ())
+    if mode.is_own_choice and chosen and not dry_run:
+        _spread_choice(chosen, choices, settings, given)
     submissions = _with_own_fields(zip(files, hashes, strict=True), shared, mode, known)
     billable = [(one.path, sha256) for one, sha256 in zip(submissions, hashes, strict=True) if not one.stays_local]
     if billable and not mode.is_local and uses_server_of_data_dir(settings):
         price = partial(_price, client, billable, shared)
         keep_to_own_budget(client, settings, price, partial(click.echo, err=True), dry_run=dry_run)
+
+    def has_become_local(path: Path) -> bool:
+        file = by_path[path]
+        return not mode.is_local and (places.is_placed_since(file) or choices.is_restricted_since(file))
+
     if mode.uploads_local and not status["simulator"]:
-        return SubmissionPlan(mode, submissions, partial(choices.end, untagged))
-    return SubmissionPlan(mode, submissions)
+        return SubmissionPlan(mode, submissions, has_become_local, partial(choices.end, untagged))
+    return SubmissionPlan(mode, submissions, has_become_local)
+
+
+def _check_marks(files: Mapping[Path, File], places: Places) -> None:
+    from parsegate.cli.tables import printable
+
+    problems = places.check_marks(files.values())
+    for path, file in files.items():
+        if file in problems:
+            raise RequestRejected(printable(f"{path}: {problems[file]} Nothing was submitted."))
 
 
 def _note_places(places: Places, home: HomeLog) -> None:
     if home.has_failed_to_write:
-        _note(notes.describe_reach(is_own=True, has_output_folder=False))
+        _note(notes.describe_reach(has_output_folder=False))
     elif places.made:
         _note(notes.describe_made(places.made))
 
@@ -114,7 +138,7 @@ def _tag_placed(
 ) -> None:
     """Add the files to which a place gives the tag to those that are `known` to have it."""
     contents = {file.content for file in places.find(files)} - known.tagged.keys()
-    for note in notes.describe_changes(places):
+    for note in (*notes.describe_changes(places), *notes.describe_unmarked(places)):
         _note(note)
     if not contents:
         return
@@ -126,19 +150,15 @@ def _tag_placed(
     choices.list_contents(contents)
 
 
-def _choose(files: Sequence[File], mode: CommandMode, choices: Choices, *, may_repeat: bool) -> None:
-    """Record the choice. Under the server's own local mode, a new job records it there, but a repeat gets no job."""
-    choices.choose(files, with_paths=mode.given is Mode.LOCAL)
-    contents = {file.content for file in files}
-    if not mode.is_own_choice:
-        contents -= choices.server.chosen_ns.keys()
-        if not may_repeat:
-            contents &= choices.chosen.keys()  # Only the logs have these earlier choices.
-    choices.tell_server(contents)
-    if mode.given is Mode.LOCAL and choices.server.unsent_job_ids:
+def _spread_choice(files: Sequence[File], choices: Choices, settings: Settings, given: Mode | None) -> None:
+    """Stop the waiting uploads of files for which this command has chosen local mode."""
+    if given is Mode.LOCAL and choices.server.unsent_job_ids:
         from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
 
         cancel_uploads(choices.server.client, choices.server.unsent_job_ids, _note)
+    pass_on_choice(settings, {file.content for file in files}, given, _note)
+    if given is Mode.LOCAL and choices.has_failed_at_home:
+        _note(notes.describe_reach(has_output_folder=False))
 
 
 def _note(text: str) -> None:

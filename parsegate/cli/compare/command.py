@@ -29,7 +29,7 @@ from parsegate.cli.parse.inputs.finder import OTHER_TYPE, PRIVATE_KEY, Finder, I
 from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.jobs.interruption import stopping_like_ctrl_c
 from parsegate.cli.parse.kept_local.local_only import describe_deletion
-from parsegate.cli.parse.kept_local.run_memory import RunMemory
+from parsegate.cli.parse.kept_local.run_memory import OpenMemory, RunMemory
 from parsegate.cli.parse.plan.planner import Plan, read_input
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.pricing.quote import (
@@ -182,6 +182,7 @@ class _Steps:
     inputs: Sequence[Input] = ()
     skipped: dict[str, str] = field(default_factory=dict)
     finder: Finder = field(init=False)
+    memory: OpenMemory = field(init=False)
     jobs: PageJobs = field(init=False)
 
     def find(self, paths: Sequence[str], exclude: Sequence[str], output: Path | None) -> set[str]:
@@ -207,7 +208,7 @@ class _Steps:
         self.read()
         if not self.dry_run:
             server.host.begin_cleanup()
-        self.jobs = PageJobs(self.survey.sample, server, self.manifest, self.fields)
+        self.jobs = PageJobs(self.survey.sample, server, self.manifest, self.memory, self.fields)
         return self.jobs.plan(self.inputs)
 
     def _without_local_files(self, inputs: Sequence[Input], server: Server) -> list[Input]:
@@ -216,11 +217,15 @@ class _Steps:
         for item in inputs:
             with contextlib.suppress(FileFailed):  # `read` reports it.
                 contents[item] = read_input(item).content
-        memory = RunMemory(self.finder, inputs, contents, None, dry_run=self.dry_run)
+        memory = RunMemory(self.finder, inputs, contents, self.manifest, has_output_folder=False, dry_run=self.dry_run)
+        for item, problem in memory.check_marks(contents).items():
+            self._skip(item.shown, problem)
+            del contents[item]
         placed = memory.find_placed()
-        for note in notes.describe_changes(memory.places):
+        for note in (*notes.describe_changes(memory.places), *notes.describe_unmarked(memory.places)):
             self.console.note(note)
-        choices = memory.open_choices(server, user_id=None)
+        self.memory = memory.open(server, user_id=None)
+        choices = self.memory.choices
         files = [memory.files[item] for item in contents]
         known = choices.find(files)
         choices.share([file for file in files if file.content in known.kept_local])

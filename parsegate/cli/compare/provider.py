@@ -21,6 +21,7 @@ from parsegate.cli.formatting import sentence
 from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
 from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.parse.jobs.job_requests import Jobs
+from parsegate.cli.parse.kept_local.run_memory import OpenMemory
 from parsegate.cli.parse.plan.fingerprints import Fingerprints
 from parsegate.cli.parse.plan.planner import Plan, Task
 from parsegate.cli.parse.planned_run import PlannedRun
@@ -62,7 +63,12 @@ class PageJobs:
     """Has a task for each sampled page, and gives it the steps that have its page selection."""
 
     def __init__(
-        self, sample: Sequence[SampledPage], server: Server, manifest: Manifest, fields: Mapping[str, Any]
+        self,
+        sample: Sequence[SampledPage],
+        server: Server,
+        manifest: Manifest,
+        memory: OpenMemory,
+        fields: Mapping[str, Any],
     ) -> None:
         self._sample = sample
         self._manifest = manifest
@@ -73,7 +79,7 @@ class PageJobs:
         for page in sample:
             selection = {} if page.is_whole_file else {"options": {"page_ranges": {"target_pages": str(page.number)}}}
             page_fields = {**fields, **selection}
-            jobs = Jobs(server, manifest, writer, page_fields, retry_all=False, is_routed=False)
+            jobs = Jobs(server, manifest, writer, memory, page_fields, retry_all=False, is_routed=False)
             task = _task(page, page_fields)
             self._by_task[task] = jobs
             self._page_fields[task] = page_fields

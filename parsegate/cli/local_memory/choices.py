@@ -3,16 +3,18 @@
 A choice is for a content, and for the path at which that was found, so that it covers the file's later versions. The
 server knows contents, an output folder's log knows both, and so does the home directory's, for all other runs.
 
-Only a run on the user's own installation writes to the home directory. Any other server or token may be another
-tenant's, whose choices must not bind this user's other work. The ends that such a run makes are kept by its server.
+Only a run on the user's own installation writes to the home directory's main log, which binds every run. Any other
+token may be another tenant's, whose choices must not bind this user's other work, so each has a log of its own.
 
-A content is chosen if the server says so, or if the latest mark in the logs does and the server has neither a whole
+A content is chosen if the server says so, or if the latest fact in the logs does and the server has neither a whole
 paid result nor a later end. A path passes its choice to each new content, until one of these ends it:
 
 1. A run with ``--upload-local`` or ``--mode real`` has the path as an input, and writes that to its logs.
 2. Such a run used other logs, or another mount point. The server then has an end for the file's name and content.
 3. Such a run has ended the choice for the path's last content, and the path no longer exists.
 4. That content was bought in another way, such as a redo.
+
+A clock may have been fast, so a new fact gets a time that is later than the fact which it replaces.
 """
 
 import hashlib
@@ -23,25 +25,28 @@ from operator import attrgetter
 from typing import Final
 
 from domain.job.known_files import KnownFiles
+from domain.settings import Mode
 from parsegate.cli.local_memory.files import File
 from parsegate.cli.local_memory.home import HomeLog
-from parsegate.cli.local_memory.log import LocalLog, Mark, path_key
+from parsegate.cli.local_memory.log import Fact, LocalLog, path_key
 from parsegate.cli.local_memory.server_choices import ServerChoices
+from parsegate.cli.local_mode import CommandMode
 
-_NONE: Final = Mark(is_on=False, time_ns=0)
-_UNDATED: Final = Mark(is_on=True, time_ns=0)
+_NONE: Final = Fact(is_on=False, time_ns=0)
+_UNDATED: Final = Fact(is_on=True, time_ns=0)
 
 
 class Choices:
-    """The choices that one command finds, makes and ends. A dry run changes nothing.
+    """The choices that one command finds, makes and ends. Nothing else writes them. A dry run changes nothing.
 
     Args:
         record: the output folder's log.
-        is_own: the command uses the user's own installation.
-        find_paid: returns the contents of which the output folder has a paid result.
+        token_log: that of the command's token, or None if the command uses the user's own installation.
+        find_paid: returns the contents of which the output folder has a paid result. It is called often.
 
     Attributes:
         chosen: the contents that `find` found chosen, each with the time of that choice.
+        recorded: the last content of each path that the output folder keeps local.
     """
 
     def __init__(
@@ -50,51 +55,106 @@ class Choices:
         home: HomeLog,
         record: LocalLog | None = None,
         *,
-        is_own: bool,
-        dry_run: bool,
+        token_log: HomeLog | None = None,
+        dry_run: bool = False,
         find_paid: Callable[[], Container[str]] = frozenset,
     ) -> None:
         self.server = server
         self.chosen: dict[str, int] = {}
-        self._logs = [log for log in (record, home) if log is not None]
-        self._home = home if is_own and not dry_run else None
+        stored = {} if record is None else record.chosen_paths()
+        self.recorded = {path: fact.content for path, fact in stored.items()}
+        self._home_logs = [log for log in (home, token_log) if log is not None]
+        self._logs = [log for log in (record, home, token_log) if log is not None]
+        self._home = None if dry_run else token_log or home
         self._record = None if dry_run else record
-        self._is_own = is_own
+        self._is_own = token_log is None
         self._dry_run = dry_run
         self._find_paid = find_paid
         self._start_ns = time.time_ns()
-        self._marks: dict[str, Mark] = {}
-        self._lasting_paths: dict[str, Mark] = {}
+        self._facts: dict[str, Fact] = {}
+        self._read_keys: set[str] = set()
+        self._lasting_paths: dict[str, Fact] = {}
+
+    @property
+    def has_failed_at_home(self) -> bool:
+        """Whether the home directory lacks a choice, because it could not be written."""
+        return self._home is not None and self._home.has_failed_to_write
 
     def find(self, files: Collection[File], other_contents: Collection[str] = ()) -> KnownFiles:
         """Return the tags and the choices of the files, and of other contents, such as their earlier versions."""
         contents = {file.content for file in files}.union(other_contents)
         self.server.search(contents, {file.url: file.content for file in files if file.url is not None})
-        self._read([*contents, *(path_key(path) for file in files for path in file.paths)])
+        self._read(contents)
         self._find_contents(contents)
-        self._follow_paths(files)
+        current = {path: file.content for file in files for path in file.paths}
+        self.follow_paths(current.keys(), current)
         return KnownFiles(self.server.tagged, set(self.chosen))
 
     def has_ended(self, content: str) -> bool:
         """Whether a command has ended the choice for one of the contents that `find` was given."""
         return content not in self.chosen and self._end_of(content) is not None
 
-    def find_ended_paths(self, recorded: Mapping[str, str], current: Mapping[str, str]) -> set[str]:
-        """Return those of the paths that an output folder keeps local whose choice has ended since.
+    def is_restricted_since(self, file: File) -> bool:
+        """Whether another command has tagged or chosen a file since `find` was given it. This is thread-safe."""
+        now = ServerChoices(self.server.client)
+        now.search([file.content], {} if file.url is None else {file.url: file.content})
+        if now.tagged or now.chosen_ns.get(file.content, 0) > self.server.chosen_ns.get(file.content, 0):
+            return True
+        keys = [file.content, *map(path_key, file.paths)]
+        facts = (pair for log in self._home_logs for pair in log.facts(keys).items())
+        return any(fact.is_on and fact.time_ns > self._facts.get(key, _NONE).time_ns for key, fact in facts)
+
+    def follow_paths(self, paths: Collection[str], current: Mapping[str, str]) -> None:
+        """Extend the choice of each path to its current content, and write down those that have ended.
 
         Args:
-            recorded: the last content that the folder has for each path. `find` was given these.
-            current: the content that some of the paths have now.
+            current: the content that some of the paths have now. The others have gone.
         """
-        doubts = {path: content for path, content in recorded.items() if not self._is_unchanged(content, current, path)}
-        self._read([key for key in map(path_key, doubts) if key not in self._marks])
-        marks = {}
-        for path, content in doubts.items():
-            own = Mark(True, self.chosen.get(content, 0), content)
-            logged = self._marks.get(path_key(path))
-            marks[path] = own if logged is None else _latest(logged, own)
-        self._ask_about(marks, current)
-        return {path for path, mark in marks.items() if not mark.is_on or self._was_ended(path, mark, current)}
+        keys = {path: path_key(path) for path in paths}
+        self._read(keys.values())
+        facts = {path: fact for path, key in keys.items() if (fact := self._facts.get(key, _NONE)).is_on}
+        doubts = {path: fact for path, fact in facts.items() if not self._is_unchanged(fact.content, current, path)}
+        self._ask_about(doubts, current)
+        changes = {}
+        for path, fact in facts.items():
+            if self._was_bought(fact) or (path in doubts and self._was_ended(path, fact, current)):
+                changes[keys[path]] = Fact(False, fact.time_ns)
+                continue
+            self._lasting_paths[path] = fact
+            content = current.get(path) if path in doubts else None
+            if content and not self._is_paid(content) and self._is_unreleased(content, since_ns=fact.time_ns):
+                self.chosen.setdefault(content, fact.time_ns)
+                changes[keys[path]] = fact._replace(content=content)
+        self._update(changes)
+        ended = [path for path in paths if path in self.recorded and not self._facts[keys[path]].is_on]
+        self._save({keys[path]: self._facts[keys[path]] for path in ended}, at_home=False)
+        for path in ended:
+            del self.recorded[path]
+
+    def remember(
+        self, files: Collection[File], mode: CommandMode, *, paid: Container[File] = (), repeated: Container[File] = ()
+    ) -> list[File]:
+        """Record a command's own choice, or else pass on the earlier ones that it obeys.
+
+        Return the files that a new choice does not cover, because they have a paid result.
+
+        Args:
+            files: those that are chosen. Under a choice of local mode, that is all of them that lack the tag.
+            paid: those whose own result in the output folder is a paid one.
+            repeated: those that may get no new job, because they already have a result.
+        """
+        if self._dry_run:
+            return []
+        unpaid = [file for file in files if file not in paid]
+        if not mode.is_local_by_choice:
+            if not mode.uploads_local:
+                self.share(unpaid)
+            return []
+        uncovered = self._choose(files, with_paths=mode.given is Mode.LOCAL)
+        # Under the server's own local mode, a new job is enough, and says that only this mode keeps the file local.
+        needed = (file for file in unpaid if mode.is_own_choice or self._would_server_miss(file, repeated))
+        self.server.record({file.content for file in needed} - self.server.bought)
+        return uncovered
 
     def share(self, files: Collection[File]) -> None:
         """Pass on earlier choices to the server and the logs that lack them. They keep their times in the logs."""
@@ -103,57 +163,47 @@ class Choices:
         contents = {file.content for file in files}
         self.server.record(contents - self.server.chosen_ns.keys())
         times = {content: min(self.chosen.get(content, 0), self._start_ns) for content in contents}
-        unlisted = (content for content in contents if not self._marks.get(content, _NONE).is_on)
-        self._save({content: Mark(True, times[content]) for content in unlisted})
-        # A chosen file has taken the place of one whose choice had ended.
-        paths = {path_key(path): file.content for file in files for path in file.paths}
-        ended = (key for key in paths if not self._marks.get(key, _UNDATED).is_on)
-        self._save({key: Mark(True, self._start_ns, paths[key]) for key in ended}, at_home=False)
+        unlisted = (content for content in contents if not self._facts.get(content, _NONE).is_on)
+        self._begin({content: Fact(True, times[content]) for content in unlisted})
         self._follow_moves([file for file in files if self._lasting_paths.keys().isdisjoint(file.paths)])
 
-    def choose(self, files: Collection[File], *, with_paths: bool) -> list[File]:
-        """Put a new choice in the logs. Return the files that it does not cover, because they have a paid result.
+    def record_paths(self, contents: Mapping[str, str]) -> None:
+        """Have the output folder keep these paths local, each of which has a chosen content now."""
+        new = {path: content for path, content in contents.items() if self.recorded.get(path) != content}
+        changed = {path: content for path, content in new.items() if not self._is_paid(content)}
+        self._read(map(path_key, changed))
+        facts = {}
+        for path, content in changed.items():
+            chosen_ns = min(self.chosen.get(content, self._start_ns), self._start_ns)
+            known = self._facts.get(path_key(path), Fact(True, chosen_ns))
+            # A chosen file may have taken the place of one whose choice had ended.
+            facts[path_key(path)] = Fact(True, known.time_ns if known.is_on else self._start_ns, content)
+        self._begin(facts, at_home=False)
+        self.recorded |= changed
 
-        A free preview of a paid folder thus leaves its files' next versions to be bought. A named file is covered.
-
-        Args:
-            with_paths: ``--mode local`` was given, so the home directory gets the paths too.
-        """
-        self.server.ask_for_results({file.content for file in files} - self.chosen.keys())
-        in_folder = self._find_paid()
-        contents = {file.content for file in files if file.content not in in_folder}
-        paths: dict[str, Mark] = {}
-        uncovered = []
-        for file in files:
-            is_paid = file.content in in_folder or file.content in self.server.bought
-            if is_paid and not (file.is_named and with_paths):
-                uncovered.append(file)
-                continue
-            mark = Mark(True, self._start_ns, "" if is_paid else file.content)
-            paths |= dict.fromkeys(map(path_key, file.paths), mark)
-        self._save(paths, at_home=with_paths)
-        self.list_contents(contents)
-        return uncovered
-
-    def tell_server(self, contents: Iterable[str]) -> None:
-        """Record a new choice on the server too, apart from the contents for which it has a whole paid result."""
-        if not self._dry_run:
-            self.server.record(set(contents) - self.server.bought)
+    def record_earlier_paths(self, contents: Mapping[str, str]) -> None:
+        """Like `record_paths`, for paths that had a chosen content. A later end of a path's choice prevails."""
+        self._read(map(path_key, contents))
+        for path, content in contents.items():
+            fact = Fact(True, self.chosen[content], content)
+            self._facts[path_key(path)] = _latest(self._facts.get(path_key(path), fact), fact)
+        self._save({key: self._facts[key] for key in map(path_key, contents)}, at_home=False)
+        self.recorded |= contents
 
     def list_contents(self, contents: Iterable[str]) -> None:
         """Put contents that this command keeps local in the logs, where a tag counts as a choice."""
-        self._save(dict.fromkeys(contents, Mark(True, self._start_ns)))
+        self._begin(dict.fromkeys(contents, Fact(True, self._start_ns)))
 
-    def end(self, files: Collection[File], recorded: Container[str] = ()) -> None:
+    def end(self, files: Collection[File], other_contents: Container[str] = ()) -> None:
         """End the choices that the files had when this command began.
 
         Args:
-            recorded: other contents and paths that the output folder keeps local.
+            other_contents: those that the output folder keeps local for another reason.
         """
         contents, paths, name_keys = set(), set(), set()
         for file in files:
-            is_chosen = file.content in self.chosen or file.content in recorded
-            if not is_chosen and not any(path in self._lasting_paths or path in recorded for path in file.paths):
+            is_chosen = file.content in self.chosen or file.content in other_contents
+            if not is_chosen and not any(path in self._lasting_paths or path in self.recorded for path in file.paths):
                 continue
             contents.add(file.content)
             for path in file.paths:
@@ -164,71 +214,94 @@ class Choices:
             self.server.end((contents | name_keys) - {""})
         for log in self._logs:
             paths.update(log.missing_paths(contents))
-        self._save(dict.fromkeys((contents | paths) - {""}, Mark(False, self._start_ns)))
+        keys = (contents | paths) - {""}
+        self._read(keys)
+        self._save({key: Fact(False, max(self._start_ns, self._facts.get(key, _NONE).time_ns)) for key in keys})
+
+    def _choose(self, files: Collection[File], *, with_paths: bool) -> list[File]:
+        """Put a new choice in the logs. Return the files that it does not cover, because they have a paid result.
+
+        A free preview of a paid folder thus leaves its files' next versions to be bought. A named file is covered.
+
+        Args:
+            with_paths: ``--mode local`` was given, so the home directory gets the paths too.
+        """
+        self.server.ask_for_results({file.content for file in files} - self.chosen.keys())
+        paths: dict[str, str] = {}
+        uncovered = []
+        for file in files:
+            is_paid = self._is_paid(file.content)
+            if is_paid and not (file.is_named and with_paths):
+                uncovered.append(file)
+            elif not file.content:  # It is empty or unreadable for now.
+                paths |= {path: self.recorded.get(path, "") for path in file.paths}
+            else:
+                paths |= dict.fromkeys(file.paths, "" if is_paid else file.content)
+        facts = {path_key(path): Fact(True, self._start_ns, content) for path, content in paths.items()}
+        self._begin(facts, at_home=with_paths)
+        self.recorded |= paths
+        in_folder = self._find_paid()
+        self.list_contents({file.content for file in files if file.content and file.content not in in_folder})
+        return uncovered
+
+    def _would_server_miss(self, file: File, repeated: Container[File]) -> bool:
+        """Whether no job would tell the server of a choice: the file gets none, or only the logs have the choice."""
+        if file.content in self.server.chosen_ns:
+            return False
+        return file in repeated or file.content in self.chosen
 
     def _follow_moves(self, files: Collection[File]) -> None:
         """Give the home directory the new paths of the chosen files that have moved."""
         if self._home is None:
             return
-        moved = {mark.content: mark for mark in self._home.missing_paths({file.content for file in files}).values()}
+        moved = {fact.content: fact for fact in self._home.missing_paths({file.content for file in files}).values()}
         arrived = (file for file in files if file.content in moved)
-        self._home.save_marks({path_key(path): moved[file.content] for file in arrived for path in file.paths})
+        self._home.save_facts({path_key(path): moved[file.content] for file in arrived for path in file.paths})
 
     def _find_contents(self, contents: Collection[str]) -> None:
         for content, chosen_ns in self.server.chosen_ns.items():
-            mark = self._marks.get(content)
+            fact = self._facts.get(content, _UNDATED)
             # Another of the user's data directories, or a trial, may not have heard of the end.
-            is_overruled = self._is_own and mark is not None and not mark.is_on and mark.time_ns > chosen_ns
+            is_overruled = self._is_own and not fact.is_on and chosen_ns < fact.time_ns <= self._start_ns
             if not is_overruled:
                 self.chosen[content] = chosen_ns
         unknown = (content for content in contents if content not in self.chosen and content not in self.server.tagged)
-        listed = [content for content in unknown if self._marks.get(content, _NONE).is_on]
+        listed = [content for content in unknown if self._facts.get(content, _NONE).is_on]
         self.server.ask_for_results(listed)
         for content in listed:
             if self._is_unreleased(content):
-                self.chosen[content] = self._marks[content].time_ns
-
-    def _follow_paths(self, files: Collection[File]) -> None:
-        """Extend the choice of each path to its current content, and write down those that have ended."""
-        current = {path: file.content for file in files for path in file.paths}
-        marks = {path: mark for path in current if (mark := self._marks.get(path_key(path), _NONE)).is_on}
-        doubts = {path: mark for path, mark in marks.items() if not self._is_unchanged(mark.content, current, path)}
-        self._ask_about(doubts, current)
-        paid = self._find_paid() if marks else ()
-        changes = {}
-        for path, mark in marks.items():
-            is_bought = mark.content in paid or mark.content in self.server.bought
-            # If a run with the flag bought it, that run has ended its own paths. A copy's path keeps its choice.
-            is_over = is_bought and (self._end_of(mark.content) or 0) <= mark.time_ns
-            if is_over or (path in doubts and self._was_ended(path, mark, current)):
-                changes[path_key(path)] = Mark(False, mark.time_ns)
-                continue
-            self._lasting_paths[path] = mark
-            content = current[path]
-            if path in doubts and content not in paid and self._is_unreleased(content, since_ns=mark.time_ns):
-                self.chosen.setdefault(content, mark.time_ns)
-                changes[path_key(path)] = mark._replace(content=content)
-        self._update(changes)
+                self.chosen[content] = self._facts[content].time_ns
 
     def _is_unchanged(self, content: str, current: Mapping[str, str], path: str) -> bool:
         """Whether a path still has its chosen content, which then answers for it."""
         return content in self.chosen and current.get(path) == content
 
-    def _ask_about(self, marks: Mapping[str, Mark], current: Mapping[str, str]) -> None:
+    def _ask_about(self, facts: Mapping[str, Fact], current: Mapping[str, str]) -> None:
         """Find out what became of the versions of some paths."""
-        versions = {(path, mark.content) for path, mark in marks.items() if mark.is_on}
-        versions |= {(path, current[path]) for path, mark in marks.items() if mark.is_on and path in current}
+        versions = {(path, fact.content) for path, fact in facts.items()}
+        versions |= {(path, current[path]) for path in facts if path in current}
         contents = {content for _, content in versions if content}
-        self._read(contents - self._marks.keys())
+        self._read(contents)
         self.server.ask_for_results(contents | {_name_key(path, content) for path, content in versions if content})
 
-    def _was_ended(self, path: str, mark: Mark, current: Mapping[str, str]) -> bool:
+    def _is_paid(self, content: str) -> bool:
+        """Whether the output folder has a paid result, or the server was found to have a whole one."""
+        return content in self._find_paid() or content in self.server.bought
+
+    def _was_bought(self, fact: Fact) -> bool:
+        """Whether a purchase has ended a path's choice.
+
+        If a run with the flag bought the content, that run has ended its own paths. A copy's path keeps its choice.
+        """
+        return self._is_paid(fact.content) and (self._end_of(fact.content) or 0) <= fact.time_ns
+
+    def _was_ended(self, path: str, fact: Fact, current: Mapping[str, str]) -> bool:
         """Whether the file's choice was ended by a run that knew it under another path, or wrote to other logs."""
-        chosen_ns = max(mark.time_ns, self.server.chosen_ns.get(mark.content, 0))
-        if self.has_ended(mark.content) and not os.path.lexists(path):
+        chosen_ns = max(fact.time_ns, self.server.chosen_ns.get(fact.content, 0))
+        if self.has_ended(fact.content) and not os.path.lexists(path):
             return True
-        for content in {mark.content, current.get(path, "")} - {""}:
-            is_in_logs = not self._marks.get(content, _UNDATED).is_on
+        for content in {fact.content, current.get(path, "")} - {""}:
+            is_in_logs = not self._facts.get(content, _UNDATED).is_on
             if not is_in_logs and self.server.ended_ns.get(_name_key(path, content), 0) > chosen_ns:
                 return True
         return False
@@ -240,34 +313,67 @@ class Choices:
 
     def _end_of(self, content: str) -> int | None:
         """When a content's choice was ended, unless a log has a later one."""
-        marks = [self._marks[content]] if content in self._marks else []
+        facts = [self._facts[content]] if content in self._facts else []
         if content in self.server.ended_ns:
-            marks.append(Mark(False, self.server.ended_ns[content]))
-        latest = _latest(*marks) if marks else _UNDATED
+            facts.append(Fact(False, self.server.ended_ns[content]))
+        latest = _latest(*facts) if facts else _UNDATED
         return None if latest.is_on else latest.time_ns
 
-    def _read(self, keys: Collection[str]) -> None:
-        for log in self._logs if keys else ():
-            for key, mark in log.marks(keys).items():
-                self._marks[key] = _latest(self._marks[key], mark) if key in self._marks else mark
+    def _read(self, keys: Iterable[str]) -> None:
+        """Read each key once, so that a choice which another command makes meanwhile is seen to be new."""
+        unread = set(keys) - self._read_keys
+        self._read_keys |= unread
+        for log in self._logs if unread else ():
+            for key, fact in log.facts(unread).items():
+                self._facts[key] = _latest(self._facts[key], fact) if key in self._facts else fact
 
-    def _save(self, marks: Mapping[str, Mark], *, at_home: bool = True) -> None:
+    def _begin(self, facts: Mapping[str, Fact], *, at_home: bool = True) -> None:
+        """Save choices so that they prevail over what the logs and the server had for their keys."""
+        self._read(facts)
+        later = {}
+        for key, fact in facts.items():
+            end_on_server = Fact(False, self.server.ended_ns.get(fact.content or key, -1))
+            later[key] = _prevailing(fact, self._facts.get(key, _UNDATED), end_on_server)
+        self._save(later, at_home=at_home)
+        self._facts |= later
+
+    def _save(self, facts: Mapping[str, Fact], *, at_home: bool = True) -> None:
         for log in (self._record, self._home if at_home else None):
             if log is not None:
-                log.save_marks(marks)
+                log.save_facts(facts)
 
-    def _update(self, marks: Mapping[str, Mark]) -> None:
+    def _update(self, facts: Mapping[str, Fact]) -> None:
         """Change paths only in the logs that have them, since a setting's paths must not reach the home directory."""
-        changed = [key for key, mark in marks.items() if mark != self._marks[key]]
+        changed = [key for key, fact in facts.items() if fact != self._facts[key]]
         for log in (self._record, self._home) if changed else ():
             if log is not None:
-                log.save_marks({key: marks[key] for key in log.marks(changed)})
-        self._marks |= marks
+                log.save_facts({key: facts[key] for key in log.facts(changed)})
+        self._facts |= facts
 
 
-def _latest(*marks: Mark) -> Mark:
-    """An end wins a tie, because `_follow_paths` gives an end the time of the choice that it ends."""
-    return max(sorted(marks, key=attrgetter("is_on")), key=attrgetter("time_ns"))
+def list_at_home(home: HomeLog, contents: Collection[str]) -> None:
+    """Like `Choices.list_contents`, for a command that has no server."""
+    known = home.facts(contents)
+    now = Fact(True, time.time_ns())
+    home.save_facts({content: _prevailing(now, known.get(content, _UNDATED)) for content in contents})
+
+
+def find_chosen_paths(logs: Collection[LocalLog]) -> list[str]:
+    """The paths whose choice lasts, as far as some logs know. Only a run finds out about a purchase on the server."""
+    keys = {path_key(path): path for log in logs for path in log.chosen_paths()}
+    stored = [log.facts(keys) for log in logs]
+    return [path for key, path in keys.items() if _latest(*(facts[key] for facts in stored if key in facts)).is_on]
+
+
+def _prevailing(choice: Fact, *known: Fact) -> Fact:
+    """Give a choice a time that is not before any known choice, and is after every known end."""
+    times = (fact.time_ns if fact.is_on else fact.time_ns + 1 for fact in known)
+    return Fact(True, max(choice.time_ns, *times), choice.content)
+
+
+def _latest(*facts: Fact) -> Fact:
+    """An end wins a tie, because `Choices.follow_paths` gives an end the time of the choice that it ends."""
+    return max(sorted(facts, key=attrgetter("is_on")), key=attrgetter("time_ns"))
 
 
 def _name_key(path: str, content: str) -> str:

@@ -5,15 +5,15 @@ import os
 import re
 import sqlite3
 from collections.abc import Collection
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import cached_property
+from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final
 
-from domain.config.missing_files import is_missing
 from domain.errors import StoreUnavailable
-from parsegate.cli.local_memory.log import SCHEMA, LocalLog, Mark, path_key
-from parsegate.runtime.home_notes import find_notes_folder, locked_note, open_private
+from parsegate.cli.local_memory.log import SCHEMA, Fact, LocalLog, path_key
+from parsegate.runtime.home_notes import find_notes_folder, open_private
 
 DATABASE: Final = "local.db"
 EARLIER_LIST: Final = "local-files"
@@ -28,23 +28,27 @@ class HomeLog(LocalLog):
 
     A log that exists but cannot be read raises `StoreUnavailable`, because a run without it could upload its files.
 
+    Args:
+        token: selects the log of the choices that were made with this API token, which bind no other.
+
     Attributes:
         has_failed_to_write: something that this command saved is not in the log.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, token: str | None = None) -> None:
         super().__init__(self._select, self._change)
         self.has_failed_to_write = False
         folder = find_notes_folder()
-        self._path = None if folder is None else folder / DATABASE
+        name = DATABASE if token is None else f"local-{sha256(os.fsencode(token)).hexdigest()[:32]}.db"
+        self._path = None if folder is None else folder / name
 
-    def marks(self, keys: Collection[str]) -> dict[str, Mark]:
-        listed = dict.fromkeys(self._earlier_hashes.intersection(keys), Mark(is_on=True, time_ns=0))
-        return listed | super().marks(keys)
+    def facts(self, keys: Collection[str]) -> dict[str, Fact]:
+        listed = dict.fromkeys(self._earlier_hashes.intersection(keys), Fact(is_on=True, time_ns=0))
+        return listed | super().facts(keys)
 
     def chosen_contents(self) -> set[str]:
-        marks = self.marks(self._earlier_hashes)
-        return super().chosen_contents() | {content for content, mark in marks.items() if mark.is_on}
+        facts = self.facts(self._earlier_hashes)
+        return super().chosen_contents() | {content for content, fact in facts.items() if fact.is_on}
 
     def output_folders(self) -> list[Path]:
         """The output folders that have recorded a place, and so must learn of its end."""
@@ -55,22 +59,26 @@ class HomeLog(LocalLog):
 
     @cached_property
     def _earlier_hashes(self) -> set[str]:
-        with locked_note(EARLIER_LIST, may_write=False) as note:
-            return set() if note is None else set(filter(_SHA256.fullmatch, note.read().split()))
+        if self._path is None or self._path.name != DATABASE:
+            return set()
+        path = self._path.with_name(EARLIER_LIST)
+        try:
+            text = path.read_text(errors="replace") if _has_content(path) else ""
+        except OSError as error:
+            raise _cannot_read(path, error) from error
+        return set(filter(_SHA256.fullmatch, text.split()))
 
     def _select(self, statement: str, *values: object) -> list[Any]:
-        if self._path is None or not self._path.parent.is_dir() or is_missing(self._path):
+        if self._path is None:
             return []
         try:
+            if not _has_content(self._path):
+                return []
             with closing(sqlite3.connect(self._path, timeout=LOCK_TIMEOUT_S)) as database:
                 has_tables = database.execute("SELECT 1 FROM sqlite_master").fetchall()
                 return database.execute(statement, values).fetchall() if has_tables else []
-        except sqlite3.Error as error:
-            raise StoreUnavailable(
-                f"Cannot read {self._path}, which lists the files that stay local: {error}. "
-                "Give your account access to it and its folder, or restore it if it is damaged. "
-                "If you remove it instead, only your output folders and servers still know of those files."
-            ) from error
+        except (OSError, sqlite3.Error) as error:
+            raise _cannot_read(self._path, error) from error
 
     def _change(self, statement: str, *values: object) -> list[Any]:
         if self._path is None:
@@ -84,4 +92,28 @@ class HomeLog(LocalLog):
                 database.execute(statement, values)
         except OSError, sqlite3.Error:
             self.has_failed_to_write = True
+            with suppress(OSError):
+                if self._path.stat().st_size == 0:  # On a drive without locks, SQLite cannot even read an empty file.
+                    self._path.unlink()
         return []
+
+
+def _has_content(path: Path) -> bool:
+    """False if a file is missing or empty, or the way to its folder is closed. Any other `OSError` is raised."""
+    try:
+        path.parent.stat()
+    except FileNotFoundError, NotADirectoryError, PermissionError:
+        return False
+    try:
+        return path.stat().st_size > 0
+    except FileNotFoundError, NotADirectoryError:
+        return False
+
+
+def _cannot_read(path: Path, error: OSError | sqlite3.Error) -> StoreUnavailable:
+    cause = error.strerror if isinstance(error, OSError) else error
+    return StoreUnavailable(
+        f"Cannot read {path}, which lists the files that stay local: {cause}. "
+        "Give your account access to it and its folder, or restore it if it is damaged. "
+        "If you remove it instead, only your output folders and servers still know of those files."
+    )

@@ -6,6 +6,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
+from parsegate.cli.local_memory.inodes import Inode
+
 SCHEMA: Final = """
     CREATE TABLE IF NOT EXISTS choices (
         key TEXT PRIMARY KEY, is_on INTEGER, time_ns INTEGER, content TEXT
@@ -16,17 +18,23 @@ SCHEMA: Final = """
     );
     CREATE INDEX IF NOT EXISTS places_by_origin ON places (origin);
     CREATE INDEX IF NOT EXISTS folder_places ON places (key) WHERE is_folder;
+    CREATE TABLE IF NOT EXISTS place_inodes (key TEXT PRIMARY KEY, time_ns INTEGER, inodes TEXT);
+    CREATE TABLE IF NOT EXISTS place_contents (key TEXT PRIMARY KEY, time_ns INTEGER, place TEXT) WITHOUT ROWID;
 """
-"""A key is a file's hash, or an absolute path as a JSON string, since a path need not be valid UTF-8."""
+"""A key is a file's hash, or an absolute path as a JSON string, since a path need not be valid UTF-8.
+
+An earlier release may share the home directory, and fails on a column or a detail that it does not know. So each new
+kind of fact gets a table of its own.
+"""
 _AMONG: Final = "IN (SELECT value FROM json_each(?))"
 Run = Callable[..., list[Any]]
 
 
-class Mark(NamedTuple):
+class Fact(NamedTuple):
     """That local mode was chosen for a content or a path, or that the choice has ended.
 
     Attributes:
-        time_ns: 0 if that is not known, so that any other mark is later.
+        time_ns: 0 if that is not known, so that any other fact is later.
         content: for a path, the hash of its latest version that stayed local. Empty if there is none to buy.
     """
 
@@ -55,6 +63,7 @@ class Place:
         names: of the folder's files and subfolders.
         sample: the hashes of some of its files, by their path within it.
         has_moved: a run has followed it to another folder, and none has found it here since.
+        inodes: of the folders that have been at this path, unless a run has followed them. The latest is last.
     """
 
     path: str
@@ -67,6 +76,12 @@ class Place:
     names: list[str] = field(default_factory=list)
     sample: dict[str, str] = field(default_factory=dict)
     has_moved: bool = False
+    inodes: list[Inode] = field(default_factory=list)
+
+    @property
+    def has_left(self) -> bool:
+        """Whether this is only the former path of a folder."""
+        return self.has_moved and not os.path.isdir(self.path)
 
 
 _DETAILS: Final = ("exclusions", "seen_ns", "names", "sample", "has_moved")
@@ -87,44 +102,78 @@ class LocalLog:
         self._read = read
         self._write = write
 
-    def marks(self, keys: Collection[str]) -> dict[str, Mark]:
+    def facts(self, keys: Collection[str]) -> dict[str, Fact]:
         rows = self._find("choices", "key", keys)
-        return {key: Mark(bool(is_on), time_ns, content) for key, is_on, time_ns, content in rows}
+        return {key: Fact(bool(is_on), time_ns, content) for key, is_on, time_ns, content in rows}
 
-    def missing_paths(self, contents: Collection[str]) -> dict[str, Mark]:
-        """The marks of the chosen paths that last had one of these contents, and no longer exist."""
+    def missing_paths(self, contents: Collection[str]) -> dict[str, Fact]:
+        """The facts of the chosen paths that last had one of these contents, and no longer exist."""
         rows = self._find("choices", "content", filter(None, contents)) if contents else []
-        marks = {key: Mark(bool(is_on), time_ns, content) for key, is_on, time_ns, content in rows}
-        return {key: mark for key, mark in marks.items() if mark.is_on and not os.path.lexists(json.loads(key))}
+        facts = {key: Fact(bool(is_on), time_ns, content) for key, is_on, time_ns, content in rows}
+        return {key: fact for key, fact in facts.items() if fact.is_on and not os.path.lexists(json.loads(key))}
 
     def chosen_contents(self) -> set[str]:
         return {key for (key,) in self._read("SELECT key FROM choices WHERE is_on AND key NOT LIKE '\"%'")}
 
-    def save_marks(self, marks: Mapping[str, Mark]) -> None:
-        self._save("choices", ("is_on", "time_ns", "content"), [(key, *mark) for key, mark in marks.items()])
+    def chosen_paths(self) -> dict[str, Fact]:
+        rows = self._read("SELECT key, time_ns, content FROM choices WHERE is_on AND key LIKE '\"%'")
+        return {json.loads(key): Fact(True, time_ns, content) for key, time_ns, content in rows}
+
+    def save_facts(self, facts: Mapping[str, Fact]) -> None:
+        self._save("choices", ("is_on", "time_ns", "content"), [(key, *fact) for key, fact in facts.items()])
 
     def has_places(self) -> bool:
         return bool(self._read("SELECT 1 FROM places LIMIT 1"))
 
     def folder_places(self) -> list[Place]:
-        return _decode(self._read("SELECT * FROM places WHERE is_folder"))
+        return self._decode(self._read("SELECT * FROM places WHERE is_folder"))
 
     def places_at(self, paths: Iterable[str]) -> list[Place]:
-        return _decode(self._find("places", "key", map(path_key, paths)))
+        return self._decode(self._find("places", "key", map(path_key, paths)))
 
     def places_from(self, origins: Iterable[str]) -> list[Place]:
-        return _decode(self._find("places", "origin", map(path_key, origins)))
+        return self._decode(self._find("places", "origin", map(path_key, origins)))
 
     def all_places(self) -> list[Place]:
-        return _decode(self._read("SELECT * FROM places"))
+        return self._decode(self._read("SELECT * FROM places"))
 
     def save_places(self, places: Iterable[Place]) -> None:
+        places = list(places)
         self._save("places", ("origin", "is_folder", "is_on", "time_ns", "details"), list(map(_encode, places)))
+        folders = (place for place in places if place.is_folder)
+        rows = [(path_key(place.path), place.time_ns, json.dumps(place.inodes)) for place in folders]
+        self._save("place_inodes", ("time_ns", "inodes"), rows)
+
+    def places_with(self, contents: Iterable[str]) -> dict[str, str]:
+        """Return the path of a place for each of the contents that `save_contents` has recorded."""
+        return {content: json.loads(key) for content, _, key in self._find("place_contents", "key", contents)}
+
+    def save_contents(self, place: Place, contents: Iterable[str]) -> None:
+        rows = [(content, place.time_ns, path_key(place.path)) for content in contents]
+        self._save("place_contents", ("time_ns", "place"), rows)
+
+    def _decode(self, rows: list[Any]) -> list[Place]:
+        folder_keys = [key for key, _, is_folder, *_ in rows if is_folder]
+        inodes = {key: text for key, _, text in self._find("place_inodes", "key", folder_keys)} if folder_keys else {}
+        places = []
+        for key, origin, is_folder, is_on, time_ns, text in rows:
+            details = json.loads(text) if is_folder else {}
+            details["exclusions"] = [Exclusion(*values) for values in details.get("exclusions", ())]
+            if is_on and key in inodes:
+                details["inodes"] = [Inode(*values) for values in json.loads(inodes[key])]
+            places.append(Place(json.loads(key), json.loads(origin), bool(is_folder), bool(is_on), time_ns, **details))
+        return places
 
     def _find(self, table: str, column: str, values: Iterable[str]) -> list[Any]:
-        if not self._read(f"SELECT 1 FROM {table} LIMIT 1"):  # noqa: S608 - the names are constants
+        if not self._has_rows(table):
             return []
         return self._read(f"SELECT * FROM {table} WHERE {column} {_AMONG}", json.dumps(list(values)))  # noqa: S608
+
+    def _has_rows(self, table: str) -> bool:
+        """A log that only an earlier release has written lacks the newer tables."""
+        if not self._read("SELECT 1 FROM sqlite_master WHERE name = ?", table):
+            return False
+        return bool(self._read(f"SELECT 1 FROM {table} LIMIT 1"))  # noqa: S608 - the names are constants
 
     def _save(self, table: str, columns: tuple[str, ...], rows: list[tuple[Any, ...]]) -> None:
         """Write the rows, each a key and the `columns`, in one statement. So a crash leaves all of them or none."""
@@ -142,12 +191,3 @@ class LocalLog:
 def _encode(place: Place) -> tuple[Any, ...]:
     details = json.dumps({name: getattr(place, name) for name in _DETAILS}) if place.is_folder else None
     return path_key(place.path), path_key(place.origin), place.is_folder, place.is_on, place.time_ns, details
-
-
-def _decode(rows: Iterable[Any]) -> list[Place]:
-    places = []
-    for key, origin, is_folder, is_on, time_ns, text in rows:
-        details = json.loads(text) if is_folder else {}
-        details["exclusions"] = [Exclusion(*values) for values in details.get("exclusions", ())]
-        places.append(Place(json.loads(key), json.loads(origin), bool(is_folder), bool(is_on), time_ns, **details))
-    return places

@@ -11,7 +11,9 @@ from parsegate.cli.local_memory.places import Places
 
 MAX_NAMED_PLACES: Final = 3
 """More paths would make the advice too long to read."""
-NEW_FILES: Final = "New files are not covered. To keep a whole folder local, parse it with --tag local-only."
+NEW_FILES: Final = "New files are not covered. To keep a whole folder local, run 'parsegate local add' with it."
+HAS_BECOME_LOCAL: Final = "It was made local after this command began, so it is not uploaded. Run the command again."
+UPLOADED: Final = "It was uploaded to LlamaParse before, or its upload had begun. The tag does not undo that."
 NO_HOME: Final = "Parsegate cannot write to the home directory, or to XDG_STATE_HOME if that is set."
 
 
@@ -37,16 +39,11 @@ def describe_kept(number: int) -> str:
     return f"Kept {files} local, because local mode was chosen for {them}. To buy {them}, add --upload-local."
 
 
-def describe_reach(*, is_own: bool, has_output_folder: bool) -> str:
-    """Say how far a choice or a place reaches if the home directory does not get it.
-
-    Args:
-        is_own: it would have got it, if it could be written.
-    """
-    cause = NO_HOME if is_own else "The home directory remembers choices only for your own data directory's server."
+def describe_reach(*, has_output_folder: bool) -> str:
+    """Say how far a choice or a place reaches if the home directory cannot be written."""
     if has_output_folder:
-        return f"{cause} So only runs into this output folder know of these files when they change."
-    return f"{cause} So only this server keeps these files local, and only until they change."
+        return f"{NO_HOME} So only runs into this output folder know of these files when they change."
+    return f"{NO_HOME} So only this server keeps these files local, and only until they change."
 
 
 def describe_made(places: Collection[Place]) -> str:
@@ -65,16 +62,25 @@ def describe_changes(places: Places) -> Iterator[str]:
         yield f"The local-only folder {shorten(old)} is now at {shorten(new)}, so that stays local too."
     for place in {place.origin: place for place in places.gone}.values():
         yield (
-            f"warning   The local-only folder {shorten(place.path)} has gone. If it has moved, parse it there with "
-            f"--tag local-only, or its new files are uploaded. To end this warning, {advise_removal([place])}."
+            f"warning   The local-only folder {shorten(place.path)} has gone. If it has moved, run "
+            f"'parsegate local add' with its new path. To end this warning, {advise_removal([place])}."
         )
 
 
+def describe_unmarked(places: Places) -> Iterator[str]:
+    """Name the remembered folders that have no mark, in one line, if there are any."""
+    unmarked = places.find_unmarked()
+    if not unmarked:
+        return
+    shown = _show(unmarked)
+    subject = f"{shown[0]} has" if len(shown) == 1 else f"{len(shown):,} local-only folders have"
+    line = f"{subject} no mark, so a colleague's run could upload from there. To add one, {_advise('add', unmarked)}."
+    has_exclusions = any(exclusion.patterns for place in unmarked for exclusion in place.exclusions)
+    yield f"{line} That also covers what --exclude left out." if has_exclusions else line
+
+
 def advise_removal(places: Collection[Place]) -> str:
-    shown = _show(places)
-    if len(shown) > MAX_NAMED_PLACES:
-        return "run 'parsegate local remove' with the paths that 'parsegate local list' shows"
-    return f"run 'parsegate local remove {shlex.join(shown)}'"
+    return _advise("remove", places)
 
 
 def shorten(path: str) -> str:
@@ -85,9 +91,18 @@ def shorten(path: str) -> str:
     return f"./{relative}" if relative.startswith("-") else relative
 
 
+def _advise(command: str, places: Collection[Place]) -> str:
+    shown = _show(places)
+    are_all_listed = len(_show([place for place in places if place.time_ns])) == len(shown)
+    if len(shown) > MAX_NAMED_PLACES and are_all_listed:
+        return f"run 'parsegate local {command}' with the paths that 'parsegate local list' shows"
+    return f"run 'parsegate local {command} {shlex.join(shown)}'"
+
+
 def _show(places: Collection[Place]) -> Sequence[str]:
     """One path for all spellings of a place."""
-    first = {place.origin: place.path for place in reversed(list(places))}
+    distinct = reversed(dict.fromkeys(place.path for place in places))
+    first = {os.path.realpath(path): path for path in distinct}
     return sorted(map(shorten, first.values()))
 
 

@@ -2,13 +2,15 @@
 
 import hashlib
 import os
-from collections.abc import Collection, Container
+from collections import defaultdict
+from collections.abc import Collection, Container, Iterator
 from functools import cache, cached_property
 from itertools import takewhile
 from pathlib import Path
 from typing import Protocol
 
 from parsegate.cli.local_memory.files import File
+from parsegate.cli.local_memory.inodes import Inode, read_inode
 from parsegate.cli.local_memory.log import Place
 
 
@@ -32,6 +34,14 @@ class PlaceMoves:
         self._named = named
         self._output = output
         self._list = cache(list_names)
+
+    def find_own_folders(self, place: Place) -> Iterator[tuple[str, Inode]]:
+        """Yield the folders that were at a place's path and are now elsewhere, each with the inode that it has."""
+        present = read_inode(place.path)
+        for inode in place.inodes:
+            for folder, found in self._by_inode.get(inode.number, ()) if inode != present else ():
+                if found != present and self._is_confirmed(folder, found, inode, place):
+                    yield folder, inode
 
     def find_successor(self, place: Place, *, is_recorded: bool) -> str | None:
         """Return where a place is now, given that it is missing or that the command does not look into it.
@@ -58,6 +68,28 @@ class PlaceMoves:
         """From the innermost."""
         own = {os.path.dirname(path) for file in self._files for path in file.paths}.union(self._named)
         return sorted(own.union(str(above) for folder in own for above in Path(folder).parents), key=_depth)
+
+    @cached_property
+    def _by_inode(self) -> dict[int, list[tuple[str, Inode]]]:
+        folders = defaultdict(list)
+        for folder in self._folders:
+            if (inode := read_inode(folder)) is not None:
+                folders[inode.number].append((folder, inode))
+        return folders
+
+    def _is_confirmed(self, folder: str, found: Inode, known: Inode, place: Place) -> bool:
+        """Whether a folder with a known inode's number is that folder, and not a newer one or another drive's."""
+        if found.born_ns and known.born_ns:
+            return found.born_ns == known.born_ns
+        if is_within(place.path, {folder}):
+            return False
+        contents = set(place.sample.values())
+        below = (file for file in self._files if any(is_within(path, {folder}) for path in file.paths))
+        if any(file.content in contents for file in below):
+            return True
+        # The top folders of most drives have the same number, so there a name is too little.
+        has_namesake = any(os.path.isfile(os.path.join(folder, rest)) for rest in place.sample)
+        return has_namesake and not os.path.ismount(folder)
 
     def _with_its_files(self, place: Place) -> str | None:
         others = (folder for folder in self._folders if not is_within(place.path, {folder}) and folder != place.path)

@@ -1,22 +1,31 @@
-"""Owns the places of the tag `local-only`: whatever is at or below one gets the tag, for any server and token."""
+"""Owns the places of the tag `local-only`: whatever is at or below one gets the tag, for any server and token.
+
+A place is remembered in the logs, or is a folder with a mark. A run never remembers a mark that it meets, so that
+removing the mark ends its place for everyone.
+"""
 
 import os
 import time
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 from typing import Final
 
 from parsegate.cli.local_memory.files import File, folder_paths
 from parsegate.cli.local_memory.home import HomeLog
+from parsegate.cli.local_memory.inodes import Inode, read_inode
 from parsegate.cli.local_memory.log import Exclusion, LocalLog, Place
+from parsegate.cli.local_memory.marks import Marks, describe_failed_search, is_marked
 from parsegate.cli.local_memory.place_moves import OutputFolder, PlaceMoves, is_within, list_names
 from parsegate.cli.local_memory.server_choices import ServerChoices
 from parsegate.cli.parse.inputs.exclude_patterns import is_excluded_below
 
 SAMPLE_FILES: Final = 100
 """Enough to tell whether most of a folder's files are in another one."""
+MAX_INODES: Final = 20
+"""A folder that is restored or cloned every night would otherwise collect them for ever."""
 Identity = tuple[int, int]
 
 
@@ -36,7 +45,9 @@ class Places:
         self.made: list[Place] = []
         self.moves: dict[str, str] = {}
         self.gone: list[Place] = []
+        self._home = home
         self._logs = [log for log in (record, home) if log is not None]
+        self._marks = Marks()
         self._dry_run = dry_run
         self._now_ns = time.time_ns()
         stored = [log.folder_places() for log in self._logs]
@@ -44,29 +55,40 @@ class Places:
         self._folders = merge(place for places in stored for place in places)
         self._in_view: set[str] = set()
         self._found: dict[File, list[Place]] = defaultdict(list)
+        self._has_remembered = False
         self._rests: dict[str, dict[File, str]] = defaultdict(dict)
         for log, places in zip(self._logs, stored, strict=True):
             self._pass_on_ends(log, places, self._folders)
 
     def make(self, folders: Sequence[str], files: Iterable[File], patterns: Sequence[str] = ()) -> None:
         """Record the folders that a run with the tag names, and its files that are in none of them."""
-        made = []
+        made: list[Place] = []
         for argument in folders:
             paths = folder_paths(argument)
             exclusion = Exclusion(list(map(os.path.expanduser, patterns)), argument, os.getcwd())
             made += [self._tag_folder(path, paths[-1], exclusion) for path in paths]
-        self._folders |= {place.path: place for place in made}
         named = {place.path for place in made}
         for file in files:
             if file.is_named or not any(is_within(path, named) for path in file.paths):
                 made += [Place(path, file.paths[-1], False, True, self._now_ns) for path in file.paths]
-        self.made = made
-        self._save(made)
+        self.made = self._outlasting(made)
+        self._folders |= {place.path: place for place in self.made if place.is_folder}
+        self._save(self.made)
+
+    def check_marks(self, files: Iterable[File]) -> dict[File, str]:
+        """Return the files for which a mark cannot be ruled out, each with the cause. They must not be parsed."""
+        problems = {}
+        for file in files:
+            try:
+                list(self._marks.above(file))
+            except OSError as error:
+                problems[file] = describe_failed_search(error)
+        return problems
 
     def find(
         self, files: Collection[File], folders: Sequence[str] = (), output: OutputFolder | None = None
     ) -> Mapping[File, Sequence[Place]]:
-        """Return the files that are in a place, after following the places that have moved.
+        """Return the files that are in a place, after following the places that have moved. See `check_marks`.
 
         Args:
             folders: those that the command names.
@@ -78,8 +100,32 @@ class Places:
         if self.moves:
             self._find_in_folders(files)
         self._find_file_places(files)
+        self._find_copies(files)
         self._find_hard_links([file for file in files if file not in self._found])
+        self._has_remembered = bool(self._found)
+        self._find_marked(files)
         return self._found
+
+    def is_placed_since(self, file: File) -> bool:
+        """Whether a file has got a mark or a place since `find` was given it. This is thread-safe."""
+        if file in self._found or not file.paths:
+            return False
+        now = Places(self._home, dry_run=True)
+        now._folders = merge([*self._folders.values(), *now._folders.values()])
+        now._find_in_folders([file])
+        now._find_file_places([file])
+        now._find_copies([file])
+        now._find_marked([file])
+        return bool(now._found or now.check_marks([file]))
+
+    def cover_copies(self, found: Mapping[File, Sequence[Place]]) -> None:
+        """Make the present contents of the places that this command has `made` a part of them, wherever they are."""
+        contents: dict[str, set[str]] = defaultdict(set)
+        for file, places in found.items():
+            for place in places if file.content else ():
+                contents[place.path].add(file.content)
+        for place in self.made:
+            self._home.save_contents(place, contents[place.path])
 
     def note_contents(self, private: Collection[File]) -> None:
         """Record what the folders in view hold, to recognize them after a move. `private` files have the tag."""
@@ -94,7 +140,8 @@ class Places:
             earlier = {rest: old for rest, old in place.sample.items() if os.path.lexists(os.path.join(path, rest))}
             by_hash = sorted((content, rest) for rest, content in (earlier | current).items() if content)
             sample = {rest: content for content, rest in by_hash[:SAMPLE_FILES]}
-            seen.append(replace(place, seen_ns=self._now_ns, names=sorted(names), sample=sample, has_moved=False))
+            place = replace(place, seen_ns=self._now_ns, names=sorted(names), sample=sample, has_moved=False)
+            seen.append(_with_present_inode(place))
         self._save(seen)
 
     @property
@@ -105,13 +152,48 @@ class Places:
     @property
     def is_in_use(self) -> bool:
         """Whether the command has saved a place."""
-        return bool(self.made or self._in_view or self._found) and not self._dry_run
+        return bool(self.made or self._in_view or self._has_remembered) and not self._dry_run
+
+    def find_unmarked(self) -> list[Place]:
+        """The remembered folders in view that no mark covers. An empty one may be a drive that is not mounted."""
+        made = {place.path for place in self.made if place.is_folder}
+        present = (path for path in sorted(self._in_view | made) if path in made or list_names(path))
+        return [self._folders[path] for path in present if not is_marked(path)]
 
     def _tag_folder(self, path: str, origin: str, exclusion: Exclusion) -> Place:
         place = self._folders.get(path)
         if place is None or not place.is_on:
-            return Place(path, origin, True, True, self._now_ns, [exclusion])
-        return replace(place, time_ns=self._now_ns, exclusions=_combine(place.exclusions, [exclusion]))
+            place = Place(path, origin, True, True, self._now_ns)
+        exclusions = _combine(place.exclusions, [exclusion])
+        return _with_present_inode(replace(place, time_ns=self._now_ns, exclusions=exclusions))
+
+    def _outlasting(self, places: Sequence[Place]) -> list[Place]:
+        """Give new places a time after all that they replace, which a fast clock may have written."""
+        paths, origins = {place.path for place in places}, {place.origin for place in places}
+        stored = (place for log in self._logs for place in (*log.places_at(paths), *log.places_from(origins)))
+        time_ns = time_after(stored, self._now_ns)
+        return [replace(place, time_ns=time_ns) for place in places]
+
+    def _find_marked(self, files: Iterable[File]) -> None:
+        @cache
+        def place_of(folder: str) -> Place:
+            return marked_place(folder)
+
+        for file in files:
+            with suppress(OSError):  # `check_marks` reports it.
+                for folder in self._marks.above(file):
+                    self._found[file].append(place_of(folder))
+
+    def _find_copies(self, files: Collection[File]) -> None:
+        """Find the files with a content that `cover_copies` has recorded, unless its place was removed since."""
+        covered = self._home.places_with(file.content for file in files)
+        if not covered:
+            return
+        places = merge(place for log in self._logs for place in log.places_at(set(covered.values())))
+        for file in files:
+            place = places.get(covered.get(file.content, ""))
+            if place is not None and place.is_on and file not in self._found:
+                self._found[file].append(place)
 
     def _find_in_folders(self, files: Iterable[File]) -> None:
         """Compare the folders themselves, so that no link, mount or letter case hides a place."""
@@ -137,6 +219,9 @@ class Places:
     def _follow_moves(self, files: Collection[File], named: Collection[str], output: OutputFolder | None) -> None:
         moves = PlaceMoves(files, named, output)
         for place in self._active_folders():
+            for own_folder, inode in moves.find_own_folders(place):
+                self._move(self._folders[place.path], own_folder, inode)
+        for place in self._active_folders():
             is_in_view = place.path in self._in_view or place.path in named or is_within(place.path, named)
             is_present = os.path.isdir(place.path)
             if is_in_view and is_present:
@@ -149,11 +234,13 @@ class Places:
             elif not is_present and not place.has_moved and (is_in_view or is_recorded):
                 self.gone.append(place)
 
-    def _move(self, place: Place, folder: str) -> None:
-        """The old path stays a place too, since the drive may return there."""
-        changed = [] if list_names(place.path) else [replace(place, has_moved=True)]
+    def _move(self, place: Place, folder: str, inode: Inode | None = None) -> None:
+        """The old path stays a place too, since the drive may return there. It passes on the folder's `inode`."""
+        other_inodes = [one for one in place.inodes if one != inode]
+        has_moved = place.has_moved or not list_names(place.path)
+        changed = [replace(place, has_moved=has_moved, inodes=other_inodes)]
         if folder not in self._folders or self._folders[folder].time_ns < place.time_ns:
-            changed.append(replace(place, path=folder))
+            changed.append(_with_present_inode(replace(place, path=folder, has_moved=False, inodes=[])))
             self.moves[folder] = place.path
             self._in_view.add(folder)
         self._folders |= {one.path: one for one in changed}
@@ -215,6 +302,16 @@ def merge(places: Iterable[Place]) -> dict[str, Place]:
     return merged
 
 
+def time_after(places: Iterable[Place], now_ns: int) -> int:
+    """The time for a fact that must replace these."""
+    return max([now_ns, *(place.time_ns + 1 for place in places)])
+
+
+def marked_place(folder: str) -> Place:
+    """The place that a mark makes. It has no time, because no log has it."""
+    return Place(folder, os.path.realpath(folder), is_folder=True, is_on=True, time_ns=0)
+
+
 def ended(place: Place, time_ns: int) -> Place:
     return Place(place.path, place.origin, place.is_folder, is_on=False, time_ns=time_ns)
 
@@ -231,6 +328,15 @@ def find_public_copies(
     server.ask_for_results(contents)
     parsed = {*paid, *server.bought} if routed is None else {*paid, *server.bought, *routed, *server.routed}
     return parsed.intersection(contents)
+
+
+def _with_present_inode(place: Place) -> Place:
+    """An earlier folder's inode is kept only with its time of birth, because the sample no longer confirms it."""
+    present = read_inode(place.path)
+    if present is None:
+        return place
+    earlier = [inode for inode in place.inodes if inode != present and inode.born_ns]
+    return replace(place, inodes=[*earlier, present][-MAX_INODES:])
 
 
 def _combine(first: Sequence[Exclusion], second: Sequence[Exclusion]) -> list[Exclusion]:

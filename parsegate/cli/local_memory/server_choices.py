@@ -1,13 +1,14 @@
 """The requests with which a command asks a server about tags and choices, and records or ends choices there."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final
 
 from domain.errors import BadSetting
+from domain.ids import NO_USER
 from parsegate.cli.connection import call
 from parsegate.cli.local_memory.files import URL_SOURCE
-from parsegate_client import Client
+from parsegate_client import APIError, Client
 
 MAX_LOOKUP_VALUES: Final = 1000
 """The server's limit for one request."""
@@ -76,6 +77,25 @@ class ServerChoices:
             for times, field in ((self.chosen_ns, "chosen_at"), (self.ended_ns, "ended_at")):
                 times.update({urls.get(file, file): _nanoseconds(text) for file, text in response[field].items()})
             yield response
+
+
+def tag_documents(
+    client: Client, hashes: Sequence[str], user_id: str | None, document_ids: Sequence[str] = ()
+) -> list[Mapping[str, Any]]:
+    """Tag a user's documents with these contents, and the listed ones. Return those that have the tag now."""
+
+    def tag(name: str, values: Sequence[str], **fields: str | None) -> list[Mapping[str, Any]]:
+        responses = post_in_batches(client, "/v1/local-only", name, values, **fields)
+        return [document for response in responses for document in response["documents"]]
+
+    try:
+        # A request without a user would cover every user's documents.
+        by_content = tag("sha256", hashes, user_id=user_id or str(NO_USER))
+    except APIError as error:
+        if user_id is not None or error.code != "foreign_user":
+            raise
+        by_content = tag("sha256", hashes)  # The token has a user of its own.
+    return by_content + tag("document_ids", document_ids, user_id=user_id)
 
 
 def older_server(client: Client) -> BadSetting:

@@ -104,8 +104,7 @@ def parse(
     the command ends. The exit status is 1 if a document failed, lacks pages or is waiting for budget or credits.
 
     A file that you parse with --mode local stays local, also when you edit it, until you parse it with --upload-local
-    or --mode real. A folder that you parse with --tag local-only stays local, with whatever is saved there later, and
-    no flag lifts that.
+    or --mode real. Nothing is uploaded from a folder that 'parsegate local add' has marked, and no flag lifts that.
 
     Ctrl-C cancels the jobs that are not sent yet. Without -o, one document's result goes to standard output and
     everything else to standard error.
@@ -141,20 +140,24 @@ def parse(
             report.skipped_empty(item.shown for item in folders.skipped)
             with report.progress("Reading"):
                 versions = read_inputs(documents, report)
-            prune = prune and check_inputs_were_read([item for item in documents if item not in versions], report)
-            contents = {item: version.content for item, version in versions.items()}
-            memory = RunMemory(finder, inputs, contents, None if report.is_printed else manifest, dry_run=dry_run)
+            memory = RunMemory(
+                finder, inputs, _contents(versions), manifest, has_output_folder=bool(output), dry_run=dry_run
+            )
             if adds_tag:
                 memory.make_places(exclude)
+            else:
+                _fail_unchecked(versions, memory, report)
+            prune = prune and check_inputs_were_read([item for item in documents if item not in versions], report)
             if not inputs and not keys_to_tag and not manifest.may_have_unfinished_jobs():
                 _end_without_inputs(memory, report)
-            drive = Comparison(finder, folders, documents, contents, manifest)
+            drive = Comparison(finder, folders, documents, _contents(versions), manifest)
             local_only = LocalOnly(versions, manifest, drive, memory, fields, report, dry_run=dry_run)
             local_only.read_record(inputs)
             local_only.add_left_out(keys_to_tag)
             if as_json:
                 manifest.changes.start_recording()
             kept = KeptLocal(manifest, drive, versions, memory, local_only, report, dry_run)
+            kept.tell_other_directories(settings, run_mode)
             steps = _Steps(drive, versions, kept, manifest, report, fields, formats, retry_failed, dry_run)
             with plan_run(
                 steps.plan,
@@ -193,6 +196,17 @@ def _check_output(output: str | None, flags: Mapping[str, bool]) -> None:
             raise click.UsageError(f"{flag} needs an output folder. Add -o DIR.")
 
 
+def _contents(versions: Mapping[Input, Version]) -> dict[Input, str]:
+    return {item: version.content for item, version in versions.items()}
+
+
+def _fail_unchecked(versions: dict[Input, Version], memory: RunMemory, report: Report) -> None:
+    """Treat the inputs for which a mark cannot be ruled out like those that cannot be read."""
+    for item, problem in memory.check_marks(versions).items():
+        report.failed(item.shown, problem)
+        del versions[item]
+
+
 def _end_without_inputs(memory: RunMemory, report: Report) -> NoReturn:
     """A folder can be tagged while it is empty. Any other run without documents is refused."""
     if not any(place.is_folder for place in memory.places.made) or not report.is_success:
@@ -203,12 +217,13 @@ def _end_without_inputs(memory: RunMemory, report: Report) -> NoReturn:
 
 
 def _note_places(memory: RunMemory, report: Report) -> None:
-    if not memory.places.made:
-        return
-    if memory.home.has_failed_to_write:
-        report.note(notes.describe_reach(is_own=True, has_output_folder=memory.has_output_folder))
-    if memory.has_output_folder or not memory.home.has_failed_to_write:
-        report.note(notes.describe_made(memory.places.made))
+    made = memory.places.made
+    if made and memory.home.has_failed_to_write:
+        report.note(notes.describe_reach(has_output_folder=memory.has_output_folder))
+    if made and (memory.has_output_folder or not memory.home.has_failed_to_write):
+        report.note(notes.describe_made(made))
+    for note in notes.describe_unmarked(memory.places):
+        report.note(note)
 
 
 @dataclass
@@ -314,8 +329,7 @@ class _Steps:
         planned = sum(not task.is_non_document for task in chosen)
         self.kept.summarize(server, planned if self.dry_run else 0)
         note_guessed_files(list(filter(self._can_be_bought, self.drive.inputs)), self.report, dry_run=self.dry_run)
-        if not self.dry_run or not self.kept.local_only.has_tag:
-            self.kept.local_only.summarize(server)
+        self.kept.summarize_tags(server)
         _note_places(self.kept.memory, self.report)
         if self.report.is_printed:
             print_result(self.drive.inputs[0], self.formats[0], self.manifest, self.report)
@@ -329,8 +343,8 @@ class _Steps:
 
     def _jobs(self, server: Server) -> Jobs:
         writer = Writer(self.manifest, server.client, self.formats, with_files=not self.report.is_printed)
-        routed = is_routed(self.sample)
-        return Jobs(server, self.manifest, writer, self.fields, retry_all=self.retry_all, is_routed=routed)
+        memory, routed = self.kept.opened, is_routed(self.sample)
+        return Jobs(server, self.manifest, writer, memory, self.fields, retry_all=self.retry_all, is_routed=routed)
 
     def _forget_simulated_jobs(self) -> None:
         """Make a live run replace the simulator's results, even if it has only the local parser."""

@@ -27,6 +27,7 @@ from domain.job.states import ATTEMPT_FINAL, FINAL
 from domain.settings import Routing
 from models.jobs.records import get_job
 from models.tables import Attempt
+from parsegate.cli.local_memory.log import path_key
 from tests.integration.folders.indexer import Indexer
 from tests.integration.folders.outputs import EDIT, SUFFIXES, names, read_outputs, recorded
 from tests.integration.folders.site import stamp_text
@@ -455,9 +456,9 @@ class History:
         """Whether the local parser may do. The record can protect more than the user's last tag demands."""
         tagged = recorded(request.output, "SELECT source FROM local_only")
         has_used_tag = any("has_tag=True" in line for line in self.log)
-        chosen = recorded(request.output, "SELECT source FROM local_choices")
+        chosen = recorded(request.output, "SELECT key FROM choices WHERE is_on")
         has_chosen = has_used_tag or any("is_local=True" in line for line in self.log)
-        is_remembered = (has_used_tag and (bytes(path),) in tagged) or (has_chosen and (bytes(path),) in chosen)
+        is_remembered = (has_used_tag and (bytes(path),) in tagged) or (has_chosen and (path_key(str(path)),) in chosen)
         return request.is_local or not self.site.has_key or is_remembered
 
     def _check_bills(self):

@@ -10,7 +10,7 @@ import pytest
 from domain.errors import RequestRejected
 from models.admin.tokens import TokenScope, create_token
 from parsegate.cli.local_memory import server_choices
-from parsegate.cli.parse.server import interface
+from parsegate.cli.parse.kept_local import local_only
 from tests.support.samples.mixed_pdfs import mixed_pdf
 
 TAG = ("--tag", "local-only")
@@ -160,7 +160,8 @@ def test_an_edited_file_stays_local_if_its_earlier_version_was_tagged_through_th
 def test_a_tag_from_the_server_reaches_the_earlier_job_of_an_output_folder(history, site):
     write("in/a.pdf")
     site.run("parse", "in", "-o", "out", "--mode", "local")
-    site.run("submit", "in/a.pdf", "--tier", "agentic", *TAG)
+    file = ("a.pdf", Path("in/a.pdf").read_bytes())
+    site.http.post("/v1/documents", files={"file": file}, data={"tags": "local-only"}).raise_for_status()
     site.finish_jobs()
     site.run("parse", "in", "-o", "out", "--dry-run")
     assert tags(site) == [["local-only"], []]
@@ -175,7 +176,7 @@ def test_a_waiting_job_is_cancelled_if_the_token_may_not_tag_it(history, site, m
     with site.budget(0):
         site.run("parse", "in", "-o", "out")
         write("in/b.pdf")
-        monkeypatch.setattr(interface.Server, "tag_local_only", lambda *_: [])
+        monkeypatch.setattr(local_only, "tag_documents", lambda *_: [])
         outcome = site.run("parse", "in", "-o", "out", *TAG)
     [job] = (job for job in site.jobs() if not job["tags"])
     assert (outcome.status, job["state"]) == (1, "cancelled")

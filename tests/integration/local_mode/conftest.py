@@ -1,6 +1,6 @@
 import pytest
 
-from parsegate.cli import local_mode
+from parsegate.cli.local_memory import installation as users_installation
 from tests.integration.local_mode.installation import running_installation
 
 
@@ -39,5 +39,5 @@ def use_home(tmp_path, monkeypatch):
 def own_site(site, use_home, monkeypatch):
     """The server runs on the commands' data directory."""
     site.is_own_server = True
-    monkeypatch.setattr(local_mode, "uses_server_of_data_dir", lambda _: True)
+    monkeypatch.setattr(users_installation, "uses_server_of_data_dir", lambda _: True)
     return site

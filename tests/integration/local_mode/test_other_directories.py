@@ -10,7 +10,7 @@ import pytest
 from models.admin.tokens import TokenScope
 from models.tables import LocalChoice
 from parsegate.cli.local_memory.home import HomeLog
-from parsegate.cli.local_memory.log import Mark
+from parsegate.cli.local_memory.log import Fact
 from tests.integration.local_mode.installation import (
     CREDITS,
     KEYLESS,
@@ -31,7 +31,7 @@ def listed(site, use_home, tmp_path):
 
 
 def add_local_files(contents):
-    HomeLog().save_marks(dict.fromkeys(contents, Mark(is_on=True, time_ns=time.time_ns())))
+    HomeLog().save_facts(dict.fromkeys(contents, Fact(is_on=True, time_ns=time.time_ns())))
 
 
 @pytest.fixture

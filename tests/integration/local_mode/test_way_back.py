@@ -13,7 +13,7 @@ from domain.reach import EVERYTHING
 from models.admin.runtime_settings import Cached, read_flags
 from models.jobs.unbought import LISTED_DAYS, count_unbought
 from parsegate.cli.local_memory.home import HomeLog
-from parsegate.cli.local_memory.log import Mark
+from parsegate.cli.local_memory.log import Fact
 from tests.integration.local_mode import ways_in
 from tests.integration.local_mode.installation import (
     CREDITS,
@@ -216,7 +216,7 @@ def test_a_plain_command_tells_the_review_of_a_choice_that_only_the_home_directo
     switch(site)
     if is_back:
         site.set_mode("real")
-    HomeLog().save_marks({content: Mark(is_on=True, time_ns=time.time_ns())})
+    HomeLog().save_facts({content: Fact(is_on=True, time_ns=time.time_ns())})
 
     site.command(command, "a.pdf")
     switch_back_and_buy(site)

@@ -27,7 +27,8 @@ ROUTES_WITHOUT_NEW_JOB = f"""
     /dashboard/tokens/new /dashboard/tokens/{{token_id:uuid}} /dashboard/login /dashboard/logout
 """.split()
 COMMANDS_WITHOUT_NEW_JOB = {
-    *("quote", "usage", "result", "sent", "storage", "doctor", "audit", "completion", "local list", "local remove"),
+    *("quote", "usage", "result", "sent", "storage", "doctor", "audit", "completion"),
+    *("local add", "local list", "local remove"),
     *("up", "gateway", "worker", "clock", "simulator"),
     *("jobs cancel", "jobs delete", "jobs erasure", "jobs list", "jobs show", "jobs wait", "tenant delete"),
     *("budget remove", "budget set", "budget show", "mode set", "mode show", "limits set", "limits show"),

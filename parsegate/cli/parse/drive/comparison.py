@@ -11,7 +11,7 @@ from parsegate.cli.parse.drive.named_folders import Absence, Cause, NamedFolders
 from parsegate.cli.parse.drive.successors import Successors
 from parsegate.cli.parse.inputs.finder import Finder, Input, source_of
 from parsegate.cli.parse.record.manifest import STATE_FOLDER, Entry, Manifest, RecordedInput
-from parsegate.cli.parse.record.remembered_files import RememberedFile, RememberedFiles
+from parsegate.cli.parse.record.remembered_files import FileList, RememberedFile
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +48,7 @@ class Comparison:
         self.inputs = inputs
         self.contents = contents
         self._manifest = manifest
-        self._by_label: dict[RememberedFiles, dict[str, list[RememberedFile]]] = {}
+        self._by_label: dict[FileList, dict[str, list[RememberedFile]]] = {}
         recorded = manifest.inputs()
         self._recorded = {entry.source: entry for entry in recorded}
         self._parsed = {entry.source: entry.content for entry in recorded if entry.is_parsed}
@@ -123,7 +123,7 @@ class Comparison:
             return True
         return self.former.has_new_folder and self.former.is_vacated(folder)
 
-    def earlier_places(self, item: Input, files: RememberedFiles) -> list[str]:
+    def earlier_places(self, item: Input, files: FileList) -> list[str]:
         """Return the sources of those remembered files that an input is, at the same place in a tree that has moved."""
         if files not in self._by_label:
             self._by_label[files] = self._index_by_label(files)
@@ -195,7 +195,7 @@ class Comparison:
                     break
         return followed
 
-    def _index_by_label(self, files: RememberedFiles) -> dict[str, list[RememberedFile]]:
+    def _index_by_label(self, files: FileList) -> dict[str, list[RememberedFile]]:
         """A label depends on the folder that a run names, so any end of a file's old path may be its label now."""
         by_label = defaultdict(list)
         names = {os.path.basename(item.label) for item in self.inputs}

@@ -17,11 +17,13 @@ from domain.job.local_switch import PROVIDER_MODES
 from domain.job.states import FROM_LOCAL_PARSER
 from domain.result.page_warnings import OCR_WARNING
 from domain.settings import Mode
+from parsegate.cli.local_memory.notes import HAS_BECOME_LOCAL
 from parsegate.cli.local_mode import OVERTAKEN
 from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
 from parsegate.cli.parse.decisions.decision import decide, decide_for_earlier_job, is_redo, needs_another_key
 from parsegate.cli.parse.decisions.facts import Facts, Run
 from parsegate.cli.parse.decisions.outdated_results import OUTDATED_WARNING, RENEWAL_WARNINGS, note_version
+from parsegate.cli.parse.kept_local.run_memory import OpenMemory
 from parsegate.cli.parse.plan.planner import Task, file_signature
 from parsegate.cli.parse.pricing.quote import is_quoted_as_long_sheet, is_renewal_free
 from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
@@ -69,6 +71,7 @@ class Jobs:
         server: Server,
         manifest: Manifest,
         writer: Writer,
+        memory: OpenMemory,
         fields: Mapping[str, Any],
         *,
         retry_all: bool,
@@ -77,6 +80,7 @@ class Jobs:
         self._server = server
         self._manifest = manifest
         self.writer = writer
+        self._memory = memory
         self.is_routed = is_routed
         self._fields = fields
         self._run = Run(
@@ -190,8 +194,8 @@ class Jobs:
         if decision.result is not None:
             self._record(task, decision.result)
         creates_job = decision.action in {Action.SUBMIT, Action.RETRY}
-        if creates_job and not task.stays_local and self._server.mode.is_overtaken(self._server.client):
-            raise FileFailed(OVERTAKEN) if decision.result is None else Unchanged(OVERTAKEN)
+        if creates_job and (problem := self._find_late_restriction(task)):
+            raise FileFailed(problem) if decision.result is None else Unchanged(problem)
         match decision.action:
             case Action.SUBMIT:
                 return self._submit(task, decision)
@@ -210,6 +214,14 @@ class Jobs:
                 raise Unchanged
             case Action.REFUSE:
                 raise FileFailed(_REFUSALS.get(decision.reason) or self._describe_other_server(task.entry))
+
+    def _find_late_restriction(self, task: Task) -> str | None:
+        """Say why a file that the plan uploads must now stay local. A long run reaches it hours after the plan."""
+        if self._run_for(task).origin == Origin.LOCAL_PARSER:
+            return None
+        if self._server.mode.is_overtaken(self._server.client):
+            return OVERTAKEN
+        return HAS_BECOME_LOCAL if self._memory.has_become_local(task.input) else None
 
     def _submit(self, task: Task, decision: Decision) -> Job:
         entry = task.entry
@@ -247,8 +259,9 @@ class Jobs:
         """What a retry says about local mode, so that the server does what the quote said."""
         run = self._run_for(task)
         if run.origin != Origin.LOCAL_PARSER:
-            lists = (self._manifest.local_choices, self._manifest.local_guesses)
-            is_listed = any(files.has(task.entry.source, task.entry.content) for files in lists)
+            choices, entry = self._memory.choices, task.entry
+            has_choice = entry.source in choices.recorded or entry.content in choices.chosen
+            is_listed = has_choice or self._manifest.local_guesses.has(entry.source, entry.content)
             # A result with some paid pages takes its file off the lists, although the rest has stayed local.
             is_chosen = is_listed or (result is not None and result.is_kept_local)
             flags: dict[str, Any] = {"upload_local": True} if is_chosen and run.uploads_local else {}
@@ -279,7 +292,7 @@ class Jobs:
         if source.job_id != task.entry.job_id:
             task.entry = task.entry.with_job_of(source)
         self.writer.copy(source, task.entry)
-        self._end_choice(task.entry)
+        self._end_guess(task.entry)
         if self._is_known_outdated(source):
             task.renewal_warning = OUTDATED_WARNING
 
@@ -315,8 +328,9 @@ class Jobs:
             entry.origin = Origin.LOCAL_PARSER
         elif entry.origin == Origin.LOCAL_PARSER and job.paid_pages:
             entry.origin = self._server.provider_origin  # A redo or a retry has bought it.
-        if job.is_kept_local and not self._manifest.local_guesses.has(entry.source):
-            self._manifest.local_choices.add(entry.source, entry.label, entry.content)
+        is_choice = job.is_kept_local and not self._memory.choices.has_ended(entry.content)
+        if is_choice and not self._manifest.local_guesses.has(entry.source):
+            self._memory.chosen_inputs.add([(entry, entry.content)])
         self._manifest.save(entry)
         if job.has_ended:
             self._manifest.remove_request(job.request_id)
@@ -341,11 +355,10 @@ class Jobs:
         if not self.writer.is_complete(entry):
             task.ocr_pages = self._count_ocr_pages(job)
         self.writer.write(entry, may_have_files=job.provenance not in FROM_LOCAL_PARSER)
-        self._end_choice(entry)
+        self._end_guess(entry)
 
-    def _end_choice(self, written: Entry) -> None:
+    def _end_guess(self, written: Entry) -> None:
         if written.is_paid:
-            self._manifest.local_choices.forget(written.source, written.content)
             self._manifest.forget_guess(written.source, written.content)
 
     def _count_ocr_pages(self, job: Job) -> int:

@@ -18,7 +18,7 @@ from parsegate.cli.parse.drive.named_folders import folders_above
 from parsegate.cli.parse.drive.successors import Successors, bare_name
 from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.parse.record.manifest import Manifest
-from parsegate.cli.parse.record.remembered_files import RememberedFile, RememberedFiles
+from parsegate.cli.parse.record.remembered_files import FileList, RememberedFile, RememberedFiles
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,8 @@ class _Search:
 class LocalGuesses:
     """The inputs of one run that stay local by this guess."""
 
-    def __init__(self, manifest: Manifest, drive: Comparison, gone_places: Collection[Place]) -> None:
+    def __init__(self, manifest: Manifest, drive: Comparison, chosen: FileList, gone_places: Collection[Place]) -> None:
+        self._chosen = chosen
         self._gone_places = gone_places
         self._manifest = manifest
         self._record = manifest.local_guesses
@@ -108,7 +109,7 @@ class LocalGuesses:
             record.add(item.source, item.label, contents.get(item, ""))
         return guessed
 
-    def _may_be_tagged(self, file: RememberedFile, files: RememberedFiles) -> bool:
+    def _may_be_tagged(self, file: RememberedFile, files: FileList) -> bool:
         if files is self._record:
             return self._manifest.tag_guesses.has(file.source)
         return files is self._manifest.local_only
@@ -123,13 +124,13 @@ class LocalGuesses:
             if not place.sample and key not in self._noticed and self._drive.named.contains(key):
                 self._progress[key] = None
                 yield _Search(name=None, is_for_choice=False, is_for_tag=True)
-        for files in (self._manifest.local_only, self._manifest.local_choices, self._record):
+        for files in (self._manifest.local_only, self._chosen, self._record):
             absent = files.paths() - self._drive.named.paths.keys()
             unsettled = (source for source in absent if self._noticed.get(source, 0) is not None)
             for file in files.at(filter(self._drive.is_gone, unsettled)):
                 yield from self._search_for(file, files)
 
-    def _search_for(self, file: RememberedFile, files: RememberedFiles) -> Iterator[_Search]:
+    def _search_for(self, file: RememberedFile, files: FileList) -> Iterator[_Search]:
         """Yield the searches that this run makes for a gone file, and note how far that has come."""
         drive = self._drive
         entry = drive.absent.get(file.source)
@@ -148,7 +149,7 @@ class LocalGuesses:
             self._progress[file.source] = self._now_ns
         search = _Search(
             name=bare_name(file.source),
-            is_for_choice=files is self._manifest.local_choices,
+            is_for_choice=files is self._chosen,
             is_for_tag=self._may_be_tagged(file, files),
             noticed_ns=noticed_ns,
             folder=None if noticed_ns is None or drive.former.is_vacated(folder) else folder,

@@ -3,8 +3,10 @@
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
-from domain.settings import Mode
+from domain.settings import Mode, Settings
 from parsegate.cli.local_memory import notes
+from parsegate.cli.local_memory.data_directories import pass_on_choice, pass_on_tag
+from parsegate.cli.local_mode import chooses_local_mode
 from parsegate.cli.parse.drive.comparison import Comparison
 from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
@@ -12,7 +14,7 @@ from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.kept_local.local_choices import LocalChoices
 from parsegate.cli.parse.kept_local.local_guesses import LocalGuesses
 from parsegate.cli.parse.kept_local.local_only import LocalOnly
-from parsegate.cli.parse.kept_local.run_memory import RunMemory
+from parsegate.cli.parse.kept_local.run_memory import OpenMemory, RunMemory
 from parsegate.cli.parse.plan.planner import LocalInputs, Version
 from parsegate.cli.parse.record.manifest import Manifest
 from parsegate.cli.parse.report.progress import Report
@@ -28,6 +30,7 @@ class KeptLocal:
 
     Attributes:
         guessed: the inputs that stay local by a guess.
+        opened: set by `find`.
     """
 
     manifest: Manifest
@@ -38,17 +41,30 @@ class KeptLocal:
     report: Report
     dry_run: bool
     guessed: Collection[Input] = ()
+    opened: OpenMemory = field(init=False)
     _choices: LocalChoices = field(init=False)
+    _has_told_all: bool = True
     _lifted_guesses: Collection[Input] = ()
 
+    def tell_other_directories(self, settings: Settings, given: Mode | None) -> None:
+        """Pass on the run's own tag or choice. Call it before the run opens its data directory's database."""
+        if self.dry_run:
+            return
+        if self.local_only.has_tag:
+            self._has_told_all = pass_on_tag(settings, self.local_only.contents, self.report.note)
+        elif chooses_local_mode(given, settings):
+            contents = {version.content for version in self.versions.values()} - self.manifest.paid_contents()
+            pass_on_choice(settings, contents, given, self.report.note)
+
     def find(self, server: Server, earlier: EarlierJobs, user_id: str | None, *, is_routed: bool) -> LocalInputs:
-        choices = self._choices = LocalChoices(self.manifest, server, self.drive, self.versions, self.memory, user_id)
+        self.opened = self.memory.open(server, user_id)
+        choices = self._choices = LocalChoices(self.manifest, server, self.drive, self.versions, self.opened)
         self.local_only.ask_server(server, choices.memory, choices.recorded.values(), is_routed=is_routed)
         tagged = self.local_only.inputs
         untagged = [item for item in self.versions if item not in tagged]
         chosen = choices.find(untagged)
         if not self.dry_run:
-            choices.remember(chosen)
+            choices.remember(chosen, [item for item in self.memory.unread if item not in tagged])
         if server.mode.given is Mode.LOCAL:
             earlier.forget(cancel_uploads(server.client, choices.memory.server.unsent_job_ids, self.report.note))
         guessed = self._guess(server, chosen)
@@ -78,7 +94,7 @@ class KeptLocal:
         """Say what stays local, and how far that reaches. A dry run has only `planned` its local inputs."""
         number = self.report.kept_local_count + planned
         has_flag = server.mode.given is Mode.LOCAL and not self.local_only.has_tag
-        is_at_home = has_flag and server.is_users_installation and not self.memory.home.has_failed_to_write
+        is_at_home = has_flag and not self.opened.choices.has_failed_at_home
         has_output_folder = self.memory.has_output_folder
         note = self.report.note
         if has_flag:
@@ -90,15 +106,19 @@ class KeptLocal:
         if not has_flag:
             return
         if number > 0 and not is_at_home and not self.dry_run:
-            note(notes.describe_reach(is_own=server.is_users_installation, has_output_folder=has_output_folder))
+            note(notes.describe_reach(has_output_folder=has_output_folder))
         if self._choices.already_paid:
             note(notes.describe_paid(len(self._choices.already_paid)))
         if self.memory.folders:
             note(notes.NEW_FILES)
 
+    def summarize_tags(self, server: Server) -> None:
+        if not self.dry_run or not self.local_only.has_tag:
+            self.local_only.summarize(server, has_told_all=self._has_told_all)
+
     def _guess(self, server: Server, chosen: Collection[Input]) -> set[Input]:
         guessed = set()
-        guesses = LocalGuesses(self.manifest, self.drive, self.memory.places.gone_from_record)
+        guesses = LocalGuesses(self.manifest, self.drive, self._choices.record, self.memory.places.gone_from_record)
         found = guesses.find(self.local_only.inputs, set(chosen))
         for item in self.versions.keys() & found:
             if self._choices.has_paid_result(item):

@@ -15,19 +15,18 @@ from parsegate.cli.local_memory import notes
 from parsegate.cli.local_memory.choices import Choices
 from parsegate.cli.local_memory.log import Place
 from parsegate.cli.local_memory.places import find_public_copies
-from parsegate.cli.local_memory.server_choices import ServerChoices, file_hashes
+from parsegate.cli.local_memory.server_choices import ServerChoices, file_hashes, tag_documents
 from parsegate.cli.parse.drive.comparison import Comparison
 from parsegate.cli.parse.inputs.finder import Input
 from parsegate.cli.parse.kept_local.run_memory import RunMemory
 from parsegate.cli.parse.plan.planner import Version, read_input
 from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
-from parsegate.cli.parse.record.remembered_files import RememberedFiles
+from parsegate.cli.parse.record.remembered_files import FileList
 from parsegate.cli.parse.report.progress import Report, count
 from parsegate.cli.parse.results.writer import FileFailed
 from parsegate.cli.parse.server.interface import UNFINISHED_STATES, Server
 from parsegate_client import APIError
 
-UPLOADED: Final = "It was uploaded to LlamaParse before, or its upload had begun. The tag does not undo that."
 MAYBE_UPLOADED: Final = "An earlier run submitted it for LlamaParse, so assume that it was uploaded before."
 MAX_NAMED_JOBS: Final = 10
 """More ids would make the advice too long to read."""
@@ -85,6 +84,11 @@ class LocalOnly:
         # The command that buys a guessed file names it without its folder, which gives it any namesake's label.
         return self._drive.named.contains(item.source) or not self._manifest.local_guesses.has(item.source)
 
+    @property
+    def contents(self) -> set[str]:
+        """Those of the inputs that are known to be local-only, and of the files that `add_left_out` was given."""
+        return {*map(self._content, self.inputs), *self._left_out.values()}
+
     def add_left_out(self, files: Sequence[Input]) -> None:
         """Extend this run's tag to files that it does not parse, because they may have earlier jobs."""
         for item in files:
@@ -116,7 +120,7 @@ class LocalOnly:
         placed = self._add_placed(choices.server, is_routed=is_routed)
         unchecked = [entry for entry in self._unprotected_entries() if entry.content not in checked]
         self._protect(unchecked, server, () if self._dry_run else placed)
-        choices.list_contents(file_hashes([*map(self._content, self.inputs), *self._left_out.values()]))
+        choices.list_contents(file_hashes(self.contents))
         if not self.has_tag:
             self._memory.note_contents(self.inputs)
 
@@ -151,21 +155,21 @@ class LocalOnly:
         documents = [
             document
             for user_id in (self._users(server) if hashes or document_ids else ())
-            for document in server.tag_local_only(hashes, document_ids, user_id)
+            for document in tag_documents(server.client, hashes, user_id, document_ids)
         ]
         tagged = {document["document_id"] for document in documents}
         files = self._left_out | self._contents
         names = {content: item.shown for item, content in files.items()}
         sources = {item.source: item.shown for item in files}
         uploaded = [document for document in documents if document["was_uploaded"] and not server.is_trial]
-        uploads = {names[document["sha256"]]: UPLOADED for document in uploaded if document["sha256"] in names}
+        uploads = {names[document["sha256"]]: notes.UPLOADED for document in uploaded if document["sha256"] in names}
         for entry in entries:
             name = sources.get(entry.source) or names.get(entry.content, entry.label)
             if entry.document_id in tagged:
                 if not entry.is_local_only and not entry.is_kept:
                     self._report.say(f"protected {name}")
                 if any(document["document_id"] == entry.document_id for document in uploaded):
-                    uploads[name] = UPLOADED
+                    uploads[name] = notes.UPLOADED
                 entry.is_local_only = True
             else:
                 if entry.origin > Origin.SIMULATOR and not entry.is_all_local:
@@ -180,8 +184,12 @@ class LocalOnly:
         unfinished = server.client.jobs(state=UNFINISHED_STATES) if server.host.is_temporary else ()
         return {self._user_id, *(job.raw["user_id"] for job in unfinished)}
 
-    def summarize(self, server: Server) -> None:
-        """Say how many inputs stayed local. With the tag, say how far it reaches, and otherwise how to lift it."""
+    def summarize(self, server: Server, *, has_told_all: bool) -> None:
+        """Say how many inputs stayed local. With the tag, say how far it reaches, and otherwise how to lift it.
+
+        Args:
+            has_told_all: the user's other data directories have the tag too.
+        """
         contents = {item: content for item, content in self._contents.items() if item in self.inputs}
         on_server = ServerChoices(server.client)
         if not server.is_scratch:
@@ -192,7 +200,8 @@ class LocalOnly:
             return
         say = self._report.say
         if self.has_tag:
-            say(f"Protected from upload by the tag local-only: {count(len(items), 'document')}.")
+            if has_told_all:
+                say(f"Protected from upload by the tag local-only: {count(len(items), 'document')}.")
             if unknown := sum(contents[item] not in job_ids for item in items):
                 say(
                     f"The server has no document for {unknown:,} of them, so other users' commands do not know the tag."
@@ -248,7 +257,7 @@ class LocalOnly:
         return False
 
 
-def contents_outside_run(files: RememberedFiles, versions: Mapping[Input, Version]) -> set[str]:
+def contents_outside_run(files: FileList, versions: Mapping[Input, Version]) -> set[str]:
     """Read the remembered files that are no inputs, since one may have been edited and then copied to an input."""
     sizes = {version.signature[0] for version in versions.values() if version.signature is not None}
     contents = set()

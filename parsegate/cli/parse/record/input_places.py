@@ -1,6 +1,7 @@
-"""Where the runs into an output folder found their inputs: the folders that they named, and the links on the way."""
+"""Where the runs into an output folder found their inputs: the named folders, the links on the way, and the labels."""
 
 import os
+from collections import defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -43,6 +44,19 @@ class InputPlaces:
         moved_to = folder.moved_to and os.fsencode(folder.moved_to)
         row = os.fsencode(folder.path), folder.since_ns, folder.vacated_ns, moved_to
         self._run("INSERT OR REPLACE INTO folders VALUES (?, ?, ?, ?)", *row)
+
+    def labels(self) -> dict[str, set[str]]:
+        """Map the source of each input that was once kept local by choice to the labels that it had."""
+        labels = defaultdict(set)
+        for source, label in self._run("SELECT source, label FROM labels"):
+            labels[os.fsdecode(source)].add(os.fsdecode(label))
+        return dict(labels)
+
+    def add_label(self, source: str, label: str) -> None:
+        self._run("INSERT OR IGNORE INTO labels VALUES (?, ?)", os.fsencode(source), os.fsencode(label))
+
+    def forget_labels(self, source: str) -> None:
+        self._run("DELETE FROM labels WHERE source = ?", os.fsencode(source))
 
     def linked_paths(self) -> dict[str, str]:
         """Map the source of each input that was last found through a link to a folder to its path through that."""

@@ -21,6 +21,7 @@ from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.states import FINAL, JobState, Provenance
 from parsegate.cli.local_memory import log
 from parsegate.cli.parse.record.earlier_entries import with_current_fields
+from parsegate.cli.parse.record.earlier_tables import upgrade
 from parsegate.cli.parse.record.input_places import InputPlaces
 from parsegate.cli.parse.record.remembered_files import GoneFiles, RememberedFiles
 from parsegate.cli.parse.record.unreported_changes import UnreportedChanges
@@ -30,7 +31,7 @@ STATE_FOLDER: Final = ".parsegate"
 KEPT_FOLDER: Final = f"{STATE_FOLDER}/kept"
 """Has the paid results that a run is about to replace. Each is an entry whose source starts with `KEPT_SOURCE`."""
 KEPT_SOURCE: Final = "kept:"
-VERSION: Final = 6
+VERSION: Final = 7
 """An earlier release refuses a record with a higher version than its own."""
 _SCHEMA: Final = """
     PRAGMA journal_mode = WAL;
@@ -44,8 +45,6 @@ _SCHEMA: Final = """
     CREATE TABLE IF NOT EXISTS requests (id TEXT PRIMARY KEY, entry TEXT);
     CREATE TABLE IF NOT EXISTS local_only (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
     CREATE INDEX IF NOT EXISTS local_only_by_content ON local_only (content);
-    CREATE TABLE IF NOT EXISTS local_choices (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
-    CREATE INDEX IF NOT EXISTS local_choices_by_content ON local_choices (content);
     CREATE TABLE IF NOT EXISTS local_guesses (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
     CREATE INDEX IF NOT EXISTS local_guesses_by_content ON local_guesses (content);
     CREATE TABLE IF NOT EXISTS tag_guesses (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
@@ -53,6 +52,7 @@ _SCHEMA: Final = """
     CREATE TABLE IF NOT EXISTS gone_files (source BLOB PRIMARY KEY, noticed_ns INTEGER);
     CREATE TABLE IF NOT EXISTS folders (path BLOB PRIMARY KEY, since_ns INTEGER, vacated_ns INTEGER, moved_to BLOB);
     CREATE TABLE IF NOT EXISTS linked_paths (source BLOB PRIMARY KEY, path BLOB);
+    CREATE TABLE IF NOT EXISTS labels (source BLOB, label BLOB, PRIMARY KEY (source, label));
     CREATE TABLE IF NOT EXISTS features (name TEXT PRIMARY KEY);
     CREATE TABLE IF NOT EXISTS changes (name TEXT, path TEXT, source BLOB, is_new INTEGER, PRIMARY KEY (name, path));
 """
@@ -236,10 +236,9 @@ class Manifest:
 
     Attributes:
         local_only: the files that must never be uploaded.
-        local_choices: those for which local mode was chosen, until that choice ends.
-        local_guesses: those that may be one of either kind after a move and an edit, likewise.
+        local_guesses: those that may be a tagged or a chosen file after a move and an edit, until they are bought.
         tag_guesses: those of `local_guesses` that may be one of `local_only`.
-        log: when choices began and ended, and the places of the tag.
+        log: the choices of local mode with their ends, and the places of the tag.
     """
 
     def __init__(self, folder: Path, database: sqlite3.Connection) -> None:
@@ -248,7 +247,6 @@ class Manifest:
         self._run("INSERT INTO folder SELECT ? WHERE NOT EXISTS (SELECT 1 FROM folder)", uuid4().hex)
         self.folder_id: str = self._run("SELECT id FROM folder")[0][0]
         self.local_only = RememberedFiles("local_only", self._run)
-        self.local_choices = RememberedFiles("local_choices", self._run)
         self.local_guesses = RememberedFiles("local_guesses", self._run)
         self.tag_guesses = RememberedFiles("tag_guesses", self._run)
         self.log = log.LocalLog(self._run, self._run)
@@ -430,24 +428,13 @@ def open_manifest(folder: Path, note: Callable[[str], None], *, dry_run: bool = 
                 if dry_run:
                     database.execute("BEGIN")
                 if version < VERSION:
-                    _upgrade(database)
+                    upgrade(database, version)
+                    database.execute(f"PRAGMA user_version = {VERSION}")
                 on_error.pop_all()
             stack.callback(manifest.close)
             manifest.scratch.mkdir(exist_ok=True)
         stack.callback(shutil.rmtree, manifest.scratch, ignore_errors=True)
         yield manifest
-
-
-def _upgrade(database: sqlite3.Connection) -> None:
-    """Take over the folders that version 4 recorded. Entries are upgraded as they are read."""
-    # Version 5 did not record what a guess was for, so it may be for a tag if there is one.
-    database.execute(
-        "INSERT OR IGNORE INTO tag_guesses SELECT * FROM local_guesses WHERE EXISTS (SELECT 1 FROM local_only)"
-    )
-    database.execute("CREATE TABLE IF NOT EXISTS named_folders (path BLOB)")
-    database.execute("INSERT OR IGNORE INTO folders (path, since_ns) SELECT path, 0 FROM named_folders")
-    database.execute(f"PRAGMA user_version = {VERSION}")
-    database.execute("DROP TABLE named_folders")
 
 
 @contextlib.contextmanager

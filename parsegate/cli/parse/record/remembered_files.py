@@ -3,9 +3,9 @@
 import os
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Any, Literal, Protocol
 
-Table = Literal["local_only", "local_choices", "local_guesses", "tag_guesses"]
+Table = Literal["local_only", "local_guesses", "tag_guesses"]
 
 
 @dataclass(slots=True)
@@ -15,6 +15,14 @@ class RememberedFile:
     source: str
     content: str
     labels: set[str]
+
+
+class FileList(Protocol):
+    """Remembered files, for finding out where they have gone."""
+
+    def paths(self) -> set[str]: ...
+
+    def at(self, sources: Iterable[str]) -> list[RememberedFile]: ...
 
 
 class RememberedFiles:
@@ -40,23 +48,12 @@ class RememberedFiles:
 
     def forget(self, source: str, content: str) -> None:
         """Forget an input's path and this content. Its other versions, and the paths of its copies, stay."""
-        self.forget_path(source)
-        self.forget_content(content)
-
-    def forget_content(self, content: str) -> None:
-        self._run("UPDATE OR REPLACE {} SET content = '' WHERE content = ?", content)
-
-    def forget_path(self, source: str) -> None:
         self._run("UPDATE OR REPLACE {} SET source = X'', label = X'' WHERE source = ?", os.fsencode(source))
+        self._run("UPDATE OR REPLACE {} SET content = '' WHERE content = ?", content)
 
     def paths(self) -> set[str]:
         sources = (os.fsdecode(source) for (source,) in self._run("SELECT DISTINCT source FROM {}"))
         return {source for source in sources if os.path.isabs(source)}
-
-    def last_contents(self) -> dict[str, str]:
-        """Map each of the `paths` to its `RememberedFile.content`."""
-        rows = self._run("SELECT source, content FROM {} ORDER BY rowid")
-        return {os.fsdecode(source): content for source, content in rows if source.startswith(b"/")}
 
     def contents(self) -> set[str]:
         return {content for (content,) in self._run("SELECT DISTINCT content FROM {}")}

@@ -5,11 +5,10 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from domain.ids import NO_USER
 from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.states import FINAL, JobState
 from domain.settings import Mode
-from parsegate.cli.local_memory.server_choices import post_in_batches
+from parsegate.cli.local_memory.home import HomeLog
 from parsegate.cli.local_mode import CommandMode
 from parsegate.cli.parse.record.manifest import Origin
 from parsegate.cli.parse.server.records import Job, JobPrice
@@ -89,7 +88,7 @@ class Server:
         has_key: its gateway has an API key. Another server's workers may have one even if it has none.
         host: the process that runs it.
         is_joined: another process runs it on this command's data folder.
-        is_users_installation: a run writes its choices of local mode to the home directory's log.
+        token_log: see `Choices`.
     """
 
     client: Client
@@ -106,7 +105,7 @@ class Server:
     has_key: bool = True
     host: Host = field(default_factory=Host)
     is_joined: bool = False
-    is_users_installation: bool = False
+    token_log: HomeLog | None = None
 
     def job(self, job_id: str | None) -> Job:
         return Job.from_json(self.client.request("GET", f"/v1/documents/{job_id}").json())
@@ -128,24 +127,6 @@ class Server:
         """Return the pages of a job's JSON result."""
         response = self.client.request("GET", f"/v1/documents/{job_id}/result", params={"format": "json"})
         return list(response.json()["pages"])
-
-    def tag_local_only(
-        self, hashes: Sequence[str], document_ids: Sequence[str], user_id: str | None
-    ) -> list[Mapping[str, Any]]:
-        """Tag the user's documents with these contents, and the listed ones. Return those that have the tag now."""
-        try:
-            # A request without a user would cover every user's documents.
-            by_content = self._tag("sha256", hashes, user_id=user_id or str(NO_USER))
-        except APIError as error:
-            if user_id is not None or error.code != "foreign_user":
-                raise
-            by_content = self._tag("sha256", hashes)  # The token has a user of its own.
-        by_id = self._tag("document_ids", document_ids, user_id=user_id)
-        return by_content + by_id
-
-    def _tag(self, name: str, values: Sequence[str], **fields: str | None) -> list[Mapping[str, Any]]:
-        responses = post_in_batches(self.client, "/v1/local-only", name, values, **fields)
-        return [document for response in responses for document in response["documents"]]
 
     def is_other(self, name: str) -> bool:
         """Whether a recorded name is that of another server, which may still exist."""

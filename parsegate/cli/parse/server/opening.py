@@ -21,7 +21,8 @@ from domain.telemetry.logs import configure_logs
 from models.storage.data_directory import create_data_dir
 from parsegate.cli.connection import LOOPBACK_HOSTS, UPLOAD_TIMEOUT_S, connect, uses_server_of_data_dir
 from parsegate.cli.loading import loading_modules
-from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, is_users_installation, read_status
+from parsegate.cli.local_memory.installation import open_token_log
+from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, read_status
 from parsegate.cli.parse.record.manifest import Origin
 from parsegate.cli.parse.server.interface import Host, Server, trial_name
 from parsegate.runtime.data_folder import OFFLINE_MARK, is_locked, read_line, wait_for_lock
@@ -97,7 +98,7 @@ def open_server(
             has_key=status["provider"] is not None,
             host=own or Host(),
             is_joined=own is None and uses_server_of_data_dir(settings),
-            is_users_installation=own is not None or is_users_installation(settings),
+            token_log=open_token_log(settings),
         )
 
 

@@ -1,0 +1,156 @@
+"""``parsegate local add``."""
+
+import os
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+import click
+
+from domain.errors import ParsegateError
+from domain.settings import Settings, read_settings
+from parsegate.cli.connection import UPLOAD_TIMEOUT_S, connect, describe_error, has_server
+from parsegate.cli.formatting import sentence
+from parsegate.cli.local_memory import notes
+from parsegate.cli.local_memory.choices import list_at_home
+from parsegate.cli.local_memory.data_directories import (
+    Note,
+    connecting_to_stored_data,
+    tag_files,
+    tell_other_directories,
+)
+from parsegate.cli.local_memory.files import File, Spelling
+from parsegate.cli.local_memory.home import HomeLog
+from parsegate.cli.local_memory.installation import is_users_installation
+from parsegate.cli.local_memory.marks import MARK, write_mark
+from parsegate.cli.local_memory.places import Places
+from parsegate.cli.local_mode import read_status
+from parsegate.cli.tables import printable
+from parsegate_client import Client
+from parsegate_client import ParsegateError as ClientError
+
+
+@click.command("add")
+@click.argument("paths", metavar="PATH...", nargs=-1, required=True, type=click.Path(exists=True, readable=False))
+def add_places(paths: Sequence[str]) -> None:
+    """Keep a folder local, with whatever is saved there later.
+
+    This puts a file named .local-only into the folder. That mark binds every user, and travels with the folder when it
+    is renamed, copied or restored. A single file gets no mark, so only your own commands remember it.
+
+    Nothing is parsed. Waiting jobs for the files no longer upload them, and their copies stay local too.
+
+    Example: parsegate local add drive/hr
+    """
+    folders = [path for path in dict.fromkeys(paths) if os.path.isdir(path)]
+    spelling = Spelling()
+    named = {path: File("", spelling.paths_of(path), is_named=True) for path in paths if path not in folders}
+    for path, file in named.items():
+        if not os.path.isfile(path) or not file.paths:
+            raise click.BadParameter(printable(f"{path!r} is not a file or a folder."), param_hint="PATH")
+    problems = _write_marks(folders)
+    home = HomeLog()
+    places = Places(home)
+    places.make(folders, named.values())
+    for path in dict.fromkeys(paths):
+        _describe(path, problems.get(path), is_remembered=not home.has_failed_to_write)
+    is_kept = not home.has_failed_to_write or not (problems or named)
+    if is_kept:
+        click.echo(printable(f"To end that, {notes.advise_removal(places.made)}."))
+    settings = read_settings()
+    files = _read_files(paths, settings)
+    places.cover_copies(places.find(files.values(), folders))
+    places.note_contents(set(files.values()))
+    names = {file.content: name for name, file in files.items()}
+    list_at_home(home, names)
+    has_stopped_jobs = _stop_uploads(settings, names)
+    if not is_kept or not has_stopped_jobs:
+        raise click.exceptions.Exit(1)
+
+
+def _write_marks(folders: Sequence[str]) -> dict[str, OSError]:
+    """Return the error of each folder that could not be marked."""
+    problems = {}
+    for folder in folders:
+        try:
+            write_mark(folder)
+        except OSError as error:
+            problems[folder] = error
+    return problems
+
+
+def _describe(path: str, problem: OSError | None, *, is_remembered: bool) -> None:
+    """Say how far the protection of one path reaches."""
+    if os.path.isdir(path) and problem is None:
+        click.echo(printable(f"marked    {path}: Nothing in it is uploaded, by any user, while it has {MARK}."))
+        return
+    cause = "A single file cannot carry a mark."
+    if problem is not None:
+        cause = f"Cannot write {MARK} there: {problem.strerror}."
+    if is_remembered:
+        reach = "So it stays local only for the commands that use your home directory, and not for a colleague's."
+        click.echo(printable(f"added     {path}: {cause} {reach}"))
+    else:
+        _note(f"failed    {path}: {cause} {notes.NO_HOME} So its new and edited files can be uploaded.")
+
+
+def _read_files(paths: Sequence[str], settings: Settings) -> dict[str, File]:
+    """Hash the files that a run with the tag would find. An empty or unreadable one has no content to protect."""
+    from parsegate.cli.parse.inputs.finder import Finder
+    from parsegate.cli.parse.plan.planner import read_input
+    from parsegate.cli.parse.results.writer import FileFailed
+
+    def warn(name: str, problem: str) -> None:
+        _note(f"warning   {name}: {problem} So its copies and waiting jobs are not covered.")
+
+    finder = Finder(None, settings.data_dir, warn, lambda _: None)
+    spelling = Spelling()
+    files = {}
+    # An absolute path is never taken for standard input or a URL.
+    for item in (*finder.find([os.path.join(os.getcwd(), path) for path in paths]), *finder.key_inputs):
+        name = notes.shorten(item.location)
+        try:
+            files[name] = File(read_input(item).content, spelling.paths_of(item.location))
+        except FileFailed as error:
+            with suppress(OSError):
+                if os.path.getsize(item.location) > 0:
+                    warn(name, str(error))
+    return files
+
+
+def _stop_uploads(settings: Settings, names: Mapping[str, str]) -> bool:
+    """Tag the files' documents, given the name of each content. Return whether the command's own server did."""
+    if not names:
+        return True
+    is_done = True
+    try:
+        _tag_on_own_server(settings, names)
+    except (ParsegateError, ClientError) as error:
+        cause = sentence(describe_error(error) if isinstance(error, ClientError) else str(error))
+        _note(f"warning   Waiting jobs may still upload these files. {cause} Then run this command again.")
+        is_done = False
+    tell_other_directories(settings, lambda client, note: _tag(client, names, note), _note)
+    return is_done
+
+
+def _tag_on_own_server(settings: Settings, names: Mapping[str, str]) -> None:
+    if has_server(settings):
+        with connect(settings, timeout_s=UPLOAD_TIMEOUT_S) as running:
+            _tag(running, names, _note)
+            hides_live_data = read_status(running)["simulator"] and is_users_installation(settings)
+        if not hides_live_data:
+            return
+    with connecting_to_stored_data(settings) as client:
+        if client is not None:
+            _tag(client, names, _note)
+
+
+def _tag(client: Client, names: Mapping[str, str], note: Note) -> None:
+    is_trial = read_status(client)["simulator"]
+    documents = tag_files(names.keys(), client, note)
+    uploaded = {document["sha256"] for document in documents if document["was_uploaded"] and not is_trial}
+    for name in sorted(names[content] for content in uploaded & names.keys()):
+        note(f"warning   {name}: {notes.UPLOADED}")
+
+
+def _note(text: str) -> None:
+    click.echo(printable(text), err=True)

@@ -1,0 +1,67 @@
+"""The file ``.local-only``, which makes a place of its folder for every user, and travels with the folder."""
+
+import os
+import stat
+from collections.abc import Iterator
+from typing import Final
+
+from parsegate.cli.local_memory.files import File
+
+MARK: Final = ".local-only"
+EXPLANATION: Final = (
+    "Parsegate uploads nothing from this folder or its subfolders while this file exists. "
+    "To end that, run 'parsegate local remove' with this folder.\n"
+)
+_SHARED_TEMPORARY: Final = stat.S_ISVTX | stat.S_IWOTH
+"""The mode of a folder such as ``/tmp``, in which a stranger's mark would bind everyone."""
+
+
+class Marks:
+    """Finds the marked folders above files. It looks into each folder once, and so misses a later mark."""
+
+    def __init__(self) -> None:
+        self._found: dict[str, tuple[str, ...]] = {}
+
+    def above(self, file: File) -> Iterator[str]:
+        """Yield the marked folders on any of a file's paths. Raises `OSError` if one cannot be examined."""
+        for path in file.paths:
+            yield from self.at_or_above(os.path.dirname(path))
+
+    def at_or_above(self, folder: str) -> tuple[str, ...]:
+        """The marked ones among an absolute folder and its parents. Raises `OSError` if one cannot be examined."""
+        if folder not in self._found:
+            parent = os.path.dirname(folder)
+            further_up = () if parent == folder else self.at_or_above(parent)
+            self._found[folder] = (folder, *further_up) if has_mark(folder) else further_up
+        return self._found[folder]
+
+
+def has_mark(folder: str) -> bool:
+    """Whether a folder has a mark that binds this user. Raises `OSError` if that cannot be told."""
+    try:
+        owner = os.lstat(os.path.join(folder, MARK)).st_uid
+    except FileNotFoundError, NotADirectoryError:
+        return False
+    is_shared = os.stat(folder).st_mode & _SHARED_TEMPORARY == _SHARED_TEMPORARY
+    return not is_shared or owner == os.geteuid()
+
+
+def is_marked(path: str) -> bool:
+    """Whether a path is known to be at or below a marked folder."""
+    try:
+        return bool(Marks().at_or_above(os.path.realpath(path)))
+    except OSError:
+        return False
+
+
+def write_mark(folder: str) -> None:
+    """Give a folder a mark, unless it has one. Raises `OSError`."""
+    if has_mark(folder):
+        return
+    with open(os.path.join(folder, MARK), "x") as file:
+        file.write(EXPLANATION)
+
+
+def describe_failed_search(error: OSError) -> str:
+    """Say why a file is not parsed, after `Marks` has raised an error for it."""
+    return f"Cannot tell whether it must stay local, because {error.filename} cannot be examined: {error.strerror}."
