@@ -18,6 +18,8 @@ TYPES: Final[Mapping[str, str]] = {
     "job.js": "text/javascript; charset=utf-8",
     "back.js": "text/javascript; charset=utf-8",
     "forms.js": "text/javascript; charset=utf-8",
+    "history.js": "text/javascript; charset=utf-8",
+    "upload.js": "text/javascript; charset=utf-8",
     "favicon.svg": "image/svg+xml",
     "htmx.min.js": "text/javascript; charset=utf-8",
     "htmx-licence.txt": "text/plain; charset=utf-8",

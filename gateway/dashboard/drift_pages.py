@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from decimal import Decimal
 from typing import Any, Final
+from urllib.parse import urlencode
 
 import falcon.asgi
 
@@ -14,6 +15,7 @@ from gateway.dashboard.drift_view import DRIFTS_PATH, MAX_DRIFTS, drift_view
 from gateway.dashboard.form_errors import FieldChecks, only_field
 from gateway.dashboard.frame import Page, PageLoader, redirect
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.return_paths import requested_page
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -47,6 +49,7 @@ class DriftsPage(Page):
                 "drifts": [drift_view(row, formatter) for row in rows[:MAX_DRIFTS]],
                 "wrong_prices": [(price, price.advice(current)) for price in wrong_prices],
                 "is_explained": is_explained,
+                "before": before,
                 "is_later": before is not None,
                 "more": rows[MAX_DRIFTS - 1].drift_id if len(rows) > MAX_DRIFTS else None,
                 "whose": viewer.description,
@@ -56,7 +59,7 @@ class DriftsPage(Page):
 
 
 class DriftPage(Page):
-    """``/dashboard/drifts/{drift_id}``."""
+    """``/dashboard/drifts/{drift_id}?before=``. `before` names the page of the list to return to."""
 
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
@@ -66,31 +69,36 @@ class DriftPage(Page):
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
         """Show a discrepancy, with the explanation form for an admin."""
         fields = {"same_price": "on"} if SAME_PRICE.parse(req) else {}
-        await self._render_page(req, resp, "drift.html", _drift_loader(drift_id, fields))
+        await self._render_page(req, resp, "drift.html", _drift_loader(req, drift_id, fields))
 
     @requires(TokenScope.ADMIN)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
         """Explain a discrepancy, like ``POST /v1/drifts/{drift_id}/explain``."""
         fields = await read_form(req, current_session(req))
+        before = BEFORE.parse(req)
         try:
             explanation = _parse_explanation(fields)
             with only_field("billed_credits"):  # Only an assumed cost can be corrected.
                 explained = await run_in(self._pool, self._drifts.explain, drift_id, explanation, bearer_of(req))
         except RequestRejected as error:
-            await self._render_page(req, resp, "drift.html", _drift_loader(drift_id, fields), form_error=error)
+            await self._render_page(req, resp, "drift.html", _drift_loader(req, drift_id, fields), form_error=error)
             return
         if explanation.billed_credits is not None and explanation.billed_credits > explained.priced_credits:
-            redirect(resp, f"{DRIFTS_PATH}/{drift_id}")  # That page asks to check the amount.
+            redirect(resp, requested_page(req))  # That page asks to check the amount.
         else:
-            redirect(resp, f"{DRIFTS_PATH}?done=explained")
+            list_page = {"before": before} if before else {}
+            redirect(resp, f"{DRIFTS_PATH}?{urlencode({**list_page, 'done': 'explained'})}")
 
 
-def _drift_loader(drift_id: int, fields: Mapping[str, str]) -> PageLoader:
+def _drift_loader(req: falcon.asgi.Request, drift_id: int, fields: Mapping[str, str]) -> PageLoader:
+    before = BEFORE.parse(req) or None
+
     def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         row = drifts.get_drift(drift_id, reach=viewer.reach)
         wrong_price = by_drift(find_wrong_prices(viewer.reach)).get(drift_id)
         return {
             "drift": drift_view(row, formatter),
+            "before": before,
             "wrong_price": wrong_price,
             "advice": advice_for(DriftKind(row.kind), wrong_price, formatter.settings.prices_at(formatter.now)),
             "may_explain": viewer.is_admin,

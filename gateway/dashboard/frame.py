@@ -12,6 +12,7 @@ from gateway.dashboard.form_errors import InvalidFields
 from gateway.dashboard.html import render, send_html
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.navigation import visible_sections
+from gateway.dashboard.return_paths import page_of_form, requested_page
 from gateway.dashboard.session import current_session
 from gateway.dashboard.words.local_files import WHY_LOCAL
 from gateway.http.auth import bearer_of
@@ -38,8 +39,12 @@ class Page(Resource):
         load: PageLoader,
         *,
         form_error: RequestRejected | None = None,
+        address: str | None = None,
     ) -> None:
-        """Respond with a page. `load` returns its template context and may block. A `form_error` makes it a 422."""
+        """Respond with a page. `load` returns its template context and may block. A `form_error` makes it a 422.
+
+        If the page answers a form, Back and reload open `address`. By default, that is the page of the form.
+        """
         bearer = bearer_of(req)
 
         def load_all() -> tuple[Mapping[str, Any], int, str]:
@@ -54,7 +59,8 @@ class Page(Resource):
             "notice": NOTICES.get(done),
             "is_warning": done in WARNINGS,
             "at": at,
-            "here": req.relative_uri,
+            "here": requested_page(req),
+            "address": (address or page_of_form(req)) if req.method == "POST" else None,
             **_error_context(form_error),
         }
         text = render(template, **common, **content, **layout_context(req, open_drifts))
@@ -107,6 +113,7 @@ def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, obje
         "open_drifts": open_drifts,
         "may_submit": bearer.has_scope(TokenScope.SUBMIT),
         "is_trial": is_trial(),
+        "token_id": bearer.token_id,
         "token_name": bearer.name,
         "sees_all": bearer.has_scope(TokenScope.ADMIN),
         "is_private": bearer.is_private,

@@ -9,8 +9,10 @@ import falcon.asgi
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from gateway.dashboard.assets import asset_url
+from gateway.dashboard.return_paths import page_of_form
 from gateway.dashboard.words.labels import counted, counted_jobs, words
 from gateway.dashboard.words.reasons import describe_reason
+from gateway.http.middleware import correlation_id
 from gateway.http.urls import url
 
 HEADERS: Final[Mapping[str, str]] = {
@@ -69,8 +71,20 @@ def send_html(resp: falcon.asgi.Response, text: str, status: int = 200) -> None:
     resp.set_headers(dict(HEADERS))
 
 
-def send_error_page(resp: falcon.asgi.Response, status: int, sentence: str, correlation_id: str) -> None:
+def send_error_page(req: falcon.asgi.Request, resp: falcon.asgi.Response, status: int, sentence: str) -> None:
+    """Respond with an error. That of a form leads back to the form."""
     title = _ERROR_TITLES.get(status) or HTTPStatus(status).phrase.capitalize()
     if sentence == HTTPStatus.NOT_FOUND.description:
         sentence = "There is no page at this address."
-    send_html(resp, render("error.html", title=title, sentence=sentence, correlation_id=correlation_id), status)
+    form_page = page_of_form(req) if req.method == "POST" else None
+    # After a passing fault, a reload should send the form again, with its files.
+    may_pass = status == HTTPStatus.TOO_MANY_REQUESTS or status >= HTTPStatus.INTERNAL_SERVER_ERROR
+    text = render(
+        "error.html",
+        title=title,
+        sentence=sentence,
+        correlation_id=correlation_id(req),
+        form_page=form_page,
+        address=None if may_pass else form_page,
+    )
+    send_html(resp, text, status)

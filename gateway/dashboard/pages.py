@@ -2,6 +2,7 @@
 
 import asyncio
 from typing import Final
+from urllib.parse import urlencode
 
 import falcon
 import falcon.asgi
@@ -21,14 +22,17 @@ from gateway.dashboard.html import render, send_html
 from gateway.dashboard.job.routes import job_routes
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.bulk import BulkAction
+from gateway.dashboard.joblist.kept_page import KEPT_PATH, KeptPage
 from gateway.dashboard.joblist.page import JobsPage, UploadPage
-from gateway.dashboard.login_redirect import MISSED_MESSAGES, safe_next_path
+from gateway.dashboard.login_redirect import MISSED_MESSAGES
 from gateway.dashboard.money import BUDGETS_PATH
 from gateway.dashboard.money_pages import BudgetsPage
 from gateway.dashboard.overview import OverviewPage
+from gateway.dashboard.return_paths import safe_next_path
 from gateway.dashboard.service_pages import DeadLettersPage, ServicePage, WebhooksPage
 from gateway.dashboard.session import (
     HOME,
+    LOGIN_PATH,
     SESSION_LIFETIME,
     FailedLogins,
     LoginSession,
@@ -87,6 +91,7 @@ def dashboard_routes(
         DELIVERIES_PATH: DeliveriesPage(dependencies),
         JOBS_PATH: JobsPage(dependencies, searches, counting),
         f"{JOBS_PATH}/bulk": BulkAction(dependencies, searches, retry_quotes),
+        KEPT_PATH: KeptPage(dependencies),
         "/dashboard/upload": UploadPage(dependencies),
         **job_routes(dependencies, retry_quotes),
         "/dashboard/service": ServicePage(dependencies),
@@ -171,4 +176,5 @@ class LogOut(Resource):
 
 
 def _render_login(next_path: str, form_error: str | None = None, *, missed: str | None = None) -> str:
-    return render("login.html", wanted=next_path, fault=form_error, missed=missed)
+    address = None if form_error is None else f"{LOGIN_PATH}?{urlencode({'next': next_path})}"
+    return render("login.html", wanted=next_path, fault=form_error, missed=missed, address=address)

@@ -21,6 +21,7 @@ from gateway.dashboard.home.dead_letter_count import DeadLetterCount
 from gateway.dashboard.joblist.bulk import MAX_JOBS
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.paging import Paging
+from gateway.dashboard.return_paths import confirming_page
 from gateway.dashboard.service_limits import LimitView
 from gateway.dashboard.session import current_session, read_form
 from gateway.dashboard.words.reasons import REASONS
@@ -91,7 +92,7 @@ class ServicePage(Page):
         except RequestRejected as error:
             await self._render_page(req, resp, "service.html", partial(self._load, req, fields), form_error=error)
             return
-        redirect(resp, f"/dashboard/service?done={done}")
+        redirect(resp, confirming_page(req, done))
 
     async def _review_switch(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> bool:
         """Say what a switch to local mode does to the waiting jobs. Return False if there are none."""
@@ -201,7 +202,7 @@ class DeadLettersPage(Page):
             refuse_ignored([*query_fields(req), *fields.items()], {}, REPLAY_IS_UNCHANGED)
         await run_in(self._pool, action, fields.get("letter", ""), bearer_of(req))
         self._count.forget()
-        redirect(resp, f"/dashboard/dead-letters?done={'replayed' if fields['do'] == 'replay' else 'dropped'}")
+        redirect(resp, confirming_page(req, "replayed" if fields["do"] == "replay" else "dropped"))
 
 
 def _split_reason(reason: str) -> tuple[str, str]:

@@ -40,7 +40,7 @@ EPOCH: Final = datetime.fromtimestamp(0, UTC)
 PURPOSE: Final = "parsegate-dashboard-session"
 FORM_KEY: Final = "form_key"
 """The form field that carries the session's CSRF token."""
-FOREIGN_FORM_MESSAGE: Final = "This form belongs to another session, so nothing was done. Reload the page and retry."
+FOREIGN_FORM_MESSAGE: Final = "This form is from an earlier session, so nothing was done. Open it again, and retry."
 MAX_COOKIE_CHARS: Final = 1000
 MAX_FORM_BYTES: Final = 16 * 1024
 MAX_FIELDS: Final = 10

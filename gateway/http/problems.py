@@ -198,7 +198,7 @@ def _render(
         from gateway.dashboard.html import send_error_page  # noqa: PLC0415 - a command's server needs no templates
 
         req.context.problem = reason
-        send_error_page(resp, status, capitalize_detail(detail), correlation_id(req))
+        send_error_page(req, resp, status, capitalize_detail(detail))
         return
     if is_llamacloud(route_of(req)):
         content: Any = capitalize_detail(detail)

@@ -9,6 +9,7 @@ from zoneinfo import ZoneInfo
 
 from domain.errors import DocumentRefused
 from domain.ids import internal_id
+from domain.job.local_switch import TAKEN_BY_LOCAL_MODE
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, applicable_budgets
 from domain.money.pricing import TIERS
@@ -24,7 +25,7 @@ from models.money import drifts, ledger
 from models.money.budgets import grant_extra, set_budget
 from models.money.direct_bills import record_job
 from models.outbox.deliveries import EventSubject, add_deliveries, mark_delivered, mark_failed
-from models.tables import Attempt, Document, Job
+from models.tables import Attempt, Document, History, Job
 from tests.support import arrange
 from tests.support.database import make_submission
 from tests.support.dead_letters import DeadLetterQueues
@@ -109,6 +110,15 @@ def failed_job(now: datetime = NOON, *, pages: int | None = 4, **job_fields: Any
     job = create_job(now, **job_fields)
     Job.update(pages=pages).where(Job.job_id == job.job_id).execute()
     arrange.fail(job, DocumentRefused("The PDF is protected by a password.", reason="PDF_IS_PROTECTED"), now=now)
+    return job
+
+
+def taken_job(now: datetime = NOON, **job_fields: Any) -> Job:
+    """A job that waited for the provider, and that a switch to local mode took."""
+    job = create_job(now, **job_fields)
+    complete_job(job, now, local=1)
+    History.create(job_id=job.job_id, after="completed", initiator="-", why="", code=TAKEN_BY_LOCAL_MODE, at=now)
+    Job.update(provenance="mock", in_local_mode=True, pages=1).where(Job.job_id == job.job_id).execute()
     return job
 
 

@@ -1,8 +1,16 @@
 """Walks through the dashboard's forms, for the tests that look at every page."""
 
 from collections.abc import Iterator
+from typing import Final
 
 from playwright.sync_api import Page
+
+DROP: Final = """files => {
+    const dataTransfer = new DataTransfer();
+    for (const [name, text] of files) dataTransfer.items.add(new File([text], name));
+    document.querySelector("h1").dispatchEvent(new DragEvent("drop", {dataTransfer, bubbles: true, cancelable: true}));
+}"""
+"""A script that drops files on the page. It takes a list of names and texts."""
 
 
 def open_forms(page: Page, base_url: str) -> Iterator[str]:

@@ -5,14 +5,13 @@ from datetime import timedelta
 import pytest
 from playwright.sync_api import expect
 
-from domain.job.local_switch import TAKEN_BY_LOCAL_MODE
 from domain.wire.messages import QUEUES
 from models.admin.rejected_webhooks import Rejection, record_rejections
 from models.db.database import transaction
 from models.jobs.records import postpone
 from models.outbox import endpoints
-from models.tables import History, Job
-from tests.browser.day import NOON, budgets, complete_job, failed_job, spend
+from models.tables import Job
+from tests.browser.day import NOON, budgets, complete_job, failed_job, spend, taken_job
 from tests.support.browser_cases import BOTH_WAYS
 from tests.support.money import create_job
 
@@ -134,10 +133,7 @@ def test_dead_letters_lead_to_those_that_they_leave_out(visit, dead_queues):
 @pytest.mark.parametrize("gateway", [PAID], indirect=True)
 def test_status_leads_to_every_job_that_a_switch_took(visit):
     for number in range(22):
-        job = create_job(NOON, filename=f"taken-{number}.pdf")
-        complete_job(job, NOON, local=1)
-        History.create(job_id=job.job_id, after="completed", initiator="-", why="", code=TAKEN_BY_LOCAL_MODE, at=NOON)
-    Job.update(provenance="mock", in_local_mode=True).execute()
+        taken_job(filename=f"taken-{number}.pdf")
     page = open_page(visit, "service")
     assert [len(names) for names in read_both_pages(page, "#taken", ".file")] == [20, 2]
     page.get_by_role("link", name="Next documents").click()

@@ -2,7 +2,6 @@
 
 import re
 from pathlib import Path
-from typing import Final
 
 import pytest
 from playwright.sync_api import expect
@@ -20,14 +19,9 @@ from models.service_tables import Endpoint
 from models.tables import Delivery, Job
 from tests.browser.conftest import Visit
 from tests.browser.day import NOON, delivery, failed_job, failing_delivery, seed_activity
+from tests.browser.forms import DROP
 from tests.support.browser_cases import BOTH_WAYS, HOSTILE, PHONE_AND_DESKTOP, SOON_MS
 from tests.support.money import create_job
-
-DROP: Final = """files => {
-    const dataTransfer = new DataTransfer();
-    for (const [name, text] of files) dataTransfer.items.add(new File([text], name));
-    document.querySelector("h1").dispatchEvent(new DragEvent("drop", {dataTransfer, bubbles: true, cancelable: true}));
-}"""
 
 
 @BOTH_WAYS

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
-from urllib.parse import urlencode
 from uuid import UUID
 
 import falcon.asgi
@@ -14,6 +13,7 @@ from domain.money.budgets import parse_budget_key
 from gateway.dashboard.frame import Page, redirect
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.paging import Paging
+from gateway.dashboard.return_paths import confirming_page
 from gateway.dashboard.session import current_session, read_form
 from gateway.dashboard.words.labels import counted
 from gateway.dependencies import Dependencies
@@ -98,14 +98,12 @@ class DeliveriesPage(Page):
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Resend one delivery or all failing ones, or enable a receiver again."""
         fields = await read_form(req, current_session(req))
-        filters = {"state": STATE.parse(req), "job_id": JOB.parse(req)}
         try:
             done = await self._act(fields, Viewer(bearer_of(req)))
         except RequestConflict as error:
             await self._list(req, resp, error)
             return
-        query = {name: value for name, value in filters.items() if value is not None}
-        redirect(resp, f"{DELIVERIES_PATH}?{urlencode({**query, 'done': done})}")
+        redirect(resp, confirming_page(req, done))
 
     async def _act(self, fields: Mapping[str, str], viewer: Viewer) -> str:
         """Do what the form asks for, and return the key of its confirmation."""

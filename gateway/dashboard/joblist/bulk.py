@@ -15,12 +15,15 @@ from domain.job.local_version import has_outdated_pages
 from domain.job.price_fields import refuse_ignored
 from domain.job.states import FINAL, JobState
 from gateway.dashboard.fields import parse_choice
-from gateway.dashboard.frame import Page
+from gateway.dashboard.frame import Page, single_param
+from gateway.dashboard.job_view import JOBS_PATH
+from gateway.dashboard.joblist.kept_page import KEPT_PATH
 from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
 from gateway.dashboard.joblist.retries import ALREADY_RETRIED, Candidate, review_context
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.retry_offers import check_offer, describe_routed_pages, has_pages_to_buy
+from gateway.dashboard.return_paths import safe_next_path
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -66,7 +69,7 @@ VERBS: Final[Mapping[Action, str]] = {Action.RETRY: "retried", Action.BUY: "subm
 
 
 class BulkAction(Page):
-    """``POST /dashboard/jobs/bulk``."""
+    """``POST /dashboard/jobs/bulk?back=``. `back` is the page on which the jobs were selected."""
 
     def __init__(self, dependencies: Dependencies, searches: asyncio.Semaphore, quotes: RetryQuotes) -> None:
         super().__init__(dependencies)
@@ -84,15 +87,16 @@ class BulkAction(Page):
         if action is not Action.CANCEL:
             advice = "A bulk retry repeats each job as it was. For another tier, retry it from its own page."
             refuse_ignored([*query_fields(req), *fields.items()], {}, advice)
-        search = {name: fields.get(name, "") for name in PARAMETERS}
+        back = safe_next_path(single_param(req, "back") or JOBS_PATH)
         if "confirmed" in fields:
             outcomes = [await self._act(action, job_id, bearer, value) for job_id, value in selected.items()]
-            context = {"outcomes": outcomes, "noun": "job", "verb": VERBS[action], "filters": search}
-            await self._render_page(req, resp, "joblist/outcomes.html", lambda *_: context)
+            context = {"outcomes": outcomes, "noun": "job", "verb": VERBS[action], "back": back}
+            await self._render_page(req, resp, "joblist/outcomes.html", lambda *_: context, address=KEPT_PATH)
             return
         async with self._searches:
             found = list(selected)
             if "all" in fields:
+                search = {name: fields.get(name, "") for name in PARAMETERS}
                 found = await run_in(self._pool, self._find_matches, action, search, bearer)
             jobs, skipped = await run_in(self._pool, self._find_eligible, action, found[:MAX_JOBS], bearer)
             quotes, refused = await self._quote(action, [] if action is Action.CANCEL else jobs, bearer)
@@ -102,9 +106,9 @@ class BulkAction(Page):
             if action is Action.CANCEL:
                 review["candidates"] = [Candidate(job, job.tier) for job in jobs]
             has_more = len(found) > MAX_JOBS
-            return {**review, "skipped": skipped + refused, "action": action, "filters": search, "has_more": has_more}
+            return {**review, "skipped": skipped + refused, "action": action, "back": back, "has_more": has_more}
 
-        await self._render_page(req, resp, "joblist/review.html", load)
+        await self._render_page(req, resp, "joblist/review.html", load, address=KEPT_PATH)
 
     def _find_matches(self, action: Action, search: Mapping[str, str], bearer: Bearer) -> list[UUID]:
         """Find the jobs of a search that the action applies to, and one more than `MAX_JOBS` if there are more."""

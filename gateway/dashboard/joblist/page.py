@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 from typing import Any, Final
+from urllib.parse import parse_qs, urlsplit
 from uuid import uuid4
 
 import falcon.asgi
@@ -17,10 +18,12 @@ from domain.wire.charsets import codec_name
 from gateway.dashboard.form_errors import InvalidFields
 from gateway.dashboard.frame import Page, redirect, single_param, text_params
 from gateway.dashboard.job_view import JOBS_PATH, job_views
+from gateway.dashboard.joblist.kept_page import KEPT_PATH
 from gateway.dashboard.joblist.outcomes import ActionResult
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.joblist.upload import MAX_FILES, FileSubmitter
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.return_paths import page_of_form
 from gateway.dashboard.sent_notes import describe_uploads
 from gateway.dashboard.words.encodings import COMMON_ENCODINGS, UNKNOWN_ENCODING
 from gateway.dashboard.words.local_files import LOCAL_MODE
@@ -80,12 +83,14 @@ class JobsPage(Page):
         try:
             fields, outcomes = await self._files.submit(req)
         except RequestRejected as error:
-            await self._upload_page.show(req, resp, {}, error)
+            await self._upload_page.show(req, resp, parse_qs(urlsplit(page_of_form(req)).query), error)
             return
         if any(name and codec_name(name) is None for name in fields.get("encoding", [])):  # Every file was refused.
             await self._upload_page.show(req, resp, fields, InvalidFields({"encoding": UNKNOWN_ENCODING}))
         elif len(outcomes) > 1:
-            await self._render_page(req, resp, "joblist/outcomes.html", lambda *_: _summary(outcomes))
+            await self._render_page(
+                req, resp, "joblist/outcomes.html", lambda *_: _summary(outcomes), address=KEPT_PATH
+            )
         elif outcomes[0].problem is None:
             why = outcomes[0].stays_local
             done = "ordered" if why in (None, LOCAL_MODE) else why  # The job's page shows local mode in any case.
@@ -99,7 +104,8 @@ class UploadPage(Page):
 
     @requires(TokenScope.SUBMIT)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        await self.show(req, resp, {})
+        """Show the form. Query parameters choose its options, as after a new login."""
+        await self.show(req, resp, parse_qs(req.query_string))
 
     async def show(
         self,
@@ -132,4 +138,4 @@ def _upload_form(chosen: Fields, mode: Mode, formatter: Formatter) -> dict[str, 
 
 
 def _summary(outcomes: Sequence[ActionResult]) -> dict[str, Any]:
-    return {"outcomes": outcomes, "noun": "file", "verb": "submitted", "filters": {}}
+    return {"outcomes": outcomes, "noun": "file", "verb": "submitted", "back": JOBS_PATH}

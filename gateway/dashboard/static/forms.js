@@ -34,48 +34,6 @@
     document.addEventListener(name, (event) => ticked() && event.preventDefault());
   }
 
-  // Dropping files anywhere on the job list or the upload page adds them to the upload form.
-  const input = byId("file");
-  if (input) {
-    const MAX_NAMES = 10;
-    const hasFiles = (event) => event.dataTransfer?.types.includes("Files");
-    const describe = (note = "") => {
-      const names = [...input.files].map((file) => file.name);
-      const rest = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : "";
-      byId("chosen").textContent = `${names.slice(0, MAX_NAMES).join(", ")}${rest} ${note}`.trim();
-      input.setCustomValidity(names.length > input.dataset.max ? `Choose at most ${input.dataset.max} files at a time.` : "");
-    };
-    input.addEventListener("change", () => describe());
-    // A browser sends a quote in a name as %22, and % as it is. An encoded word (RFC 2047) tells the two apart.
-    const encoded = (name) => `=?utf-8?b?${btoa(String.fromCharCode(...new TextEncoder().encode(name)))}?=`;
-    input.form.addEventListener("formdata", ({ formData }) => {
-      if (![...input.files].some((file) => file.name.includes("%"))) return;
-      formData.delete(input.name);
-      for (const file of input.files) formData.append(input.name, file, encoded(file.name));
-    });
-    document.addEventListener("dragover", (event) => {
-      if (!hasFiles(event)) return;
-      event.preventDefault();
-      byId("order").hidden = false;
-      byId("drop").classList.add("over");
-    });
-    document.addEventListener("dragleave", () => byId("drop").classList.remove("over"));
-    document.addEventListener("drop", (event) => {
-      if (!hasFiles(event)) return;
-      event.preventDefault();
-      const items = [...event.dataTransfer.items].filter((item) => item.kind === "file");
-      // A folder in a file input would make the browser fail the whole form.
-      const dropped = items.filter((item) => !item.webkitGetAsEntry()?.isDirectory).map((item) => item.getAsFile());
-      const files = new DataTransfer();
-      [...input.files, ...dropped].forEach((file) => files.items.add(file));
-      input.files = files.files;
-      describe(dropped.length < items.length ? "(Folders were left out. Drop the files in them.)" : "");
-      byId("order").hidden = false;
-      byId("drop").classList.remove("over");
-      input.form.querySelector("button").focus();
-    });
-  }
-
   const secret = byId("secret");
   if (secret) {
     byId("copy").hidden = !navigator.clipboard;

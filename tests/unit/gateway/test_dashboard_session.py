@@ -11,7 +11,8 @@ import falcon.testing
 import pytest
 
 from domain.wire.sealing import seal
-from gateway.dashboard.login_redirect import login_redirect, safe_next_path
+from gateway.dashboard.login_redirect import login_redirect
+from gateway.dashboard.return_paths import safe_next_path
 from gateway.dashboard.session import (
     COOKIE,
     HOME,
@@ -268,6 +269,8 @@ def test_anonymous_request_redirects_to_login_with_next_path() -> None:
     ("shown", "wanted"),
     [
         ("/dashboard/jobs/bulk", "/dashboard/jobs"),
+        ("/dashboard/jobs/bulk?back=/dashboard/service", "/dashboard/jobs"),
+        ("/dashboard/jobs/kept", "/dashboard/jobs"),
         ("/dashboard/jobs/7/retry", "/dashboard/jobs/7"),
         ("/dashboard/jobs?done=deleted&q=a.pdf", "/dashboard/jobs%3Fq%3Da.pdf"),
     ],
@@ -275,6 +278,14 @@ def test_anonymous_request_redirects_to_login_with_next_path() -> None:
 def test_form_without_a_session_leads_back_to_a_page_that_confirms_nothing(shown, wanted):
     answer = login_redirect(make_request("POST", referer=f"https://parsegate.example{shown}"))
     assert answer.headers == {"Location": f"/dashboard/login?next={wanted}&missed=change"}
+
+
+@pytest.mark.parametrize("page", ["https://elsewhere.example/dashboard", "/v1/documents", "/dashboard/logout"])
+def test_a_form_or_a_script_can_name_only_a_dashboard_page_to_return_to(page):
+    form = login_redirect(make_request("POST", query=f"back={page}"))
+    script = login_redirect(make_request(hx_request="true", parsegate_upload_form=page))
+    assert form.headers == {"Location": "/dashboard/login?missed=change"}
+    assert script.headers == {"HX-Redirect": "/dashboard/login?missed=upload"}
 
 
 @pytest.fixture
