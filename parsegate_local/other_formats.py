@@ -3,13 +3,14 @@
 from typing import BinaryIO
 
 from domain.errors import DocumentRefused
-from domain.job.document_extensions import has_office_extension
+from domain.job.document_extensions import UNPACK_ARCHIVE, has_archive_extension, has_office_extension
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.result.page_warnings import summarize
 from parsegate_local.caveats import Caveat, collect_caveats, note_caveat
 from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import FileKind
 from parsegate_local.file_types.non_documents import has_private_key
+from parsegate_local.file_types.public_keys import detect_public_key
 from parsegate_local.file_types.text_kind import text_kind
 from parsegate_local.office.reader import PageSelector, read_office
 from parsegate_local.office.sheets.xml_workbook import read_xml_workbook
@@ -33,12 +34,22 @@ def read_other_format(
 
 
 def _note_undecoded_source(content: BinaryIO) -> None:
-    if has_private_key(content):
+    if has_private_key(content) or detect_public_key(content):
         return  # A key has nothing to decode, and as a PDF it would be uploaded.
     note_caveat(
         Caveat.UNDECODED_SOURCE,
         "The result is the file's source, which was not decoded. For what it encodes, convert the file to PDF.",
     )
+
+
+def _read_office_file(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
+    # It is tried under any name, because an e-book or an OpenDocument file is a ZIP archive too.
+    try:
+        return read_office(content, kind, select_pages, is_named_office=has_office_extension(filename))
+    except DocumentRefused as error:
+        if error.reason == "UNSUPPORTED_FILE_TYPE" and kind == "unknown" and has_archive_extension(filename):
+            raise DocumentRefused(UNPACK_ARCHIVE, reason=error.reason) from error
+        raise
 
 
 def _read(
@@ -55,7 +66,7 @@ def _read(
         case "xml_workbook":
             pages = read_xml_workbook(content)
         case "docx" | "xlsx" | "pptx" | "old_office" | "unknown":
-            return read_office(content, kind, select_pages, is_named_office=has_office_extension(filename))
+            return _read_office_file(content, filename, kind, select_pages)
         case "html":
             pages = read_html(content, charset)
         case "csv":

@@ -15,7 +15,7 @@ from domain.job.coverage import needed_pages
 from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.local_kinds import LocalKind, has_local_kind, ignored_option_warnings, local_kind_of
 from domain.job.long_sheets import has_long_sheet
-from domain.job.non_documents import PRIVATE_KEY_WARNING, is_non_document, refusal_of_unknown_type
+from domain.job.non_documents import PRIVATE_KEY_WARNING, PUBLIC_KEY_WARNING, is_non_document, refusal_of_unknown_type
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part, last_part, undivided_part
 from domain.job.states import AttemptState, JobState, Provenance
@@ -33,6 +33,7 @@ from models.storage.store import staged_path
 from models.tables import Attempt, Job
 from parsegate_local.examined_file import ExaminedFile
 from parsegate_local.file_types.non_documents import has_private_key
+from parsegate_local.file_types.public_keys import detect_public_key
 
 
 def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why: str) -> None:
@@ -114,7 +115,7 @@ def _describe_refusal(context: Context, job: Job, kind: LocalKind, error: Docume
     with open_document(context.store, job) as content:
         file = ExaminedFile(context.parsers, content, job.document.filename)
         if is_non_document(job) and file.has_unknown_type:
-            message = refusal_of_unknown_type(has_private_key=file.has_private_key)
+            message = refusal_of_unknown_type(file.filename, has_private_key=file.has_private_key)
             return DocumentRefused(message, reason="UNSUPPORTED_FILE_TYPE")
     return DocumentRefused(f"{error} {kind.refusal_ending}", reason=error.reason)
 
@@ -123,7 +124,9 @@ def _first_warning(context: Context, job: Job, kind: LocalKind) -> str:
     if has_long_sheet(job):
         return kind.warning
     with open_document(context.store, job) as content:
-        return PRIVATE_KEY_WARNING if has_private_key(content) else kind.warning
+        if has_private_key(content):
+            return PRIVATE_KEY_WARNING
+        return PUBLIC_KEY_WARNING if detect_public_key(content) else kind.warning
 
 
 def _parse_local_kind(context: Context, job: Job, kind: LocalKind) -> ParsedDocument:

@@ -18,6 +18,8 @@ _ZIPPED_OFFICE: Final = frozenset(
     ["docm", "docx", "dotm", "ods", "potm", "potx", "pptm", "pptx", "xlsb", "xlsm", "xlsx"]
 )
 _OTHER_OFFICE: Final = frozenset(["doc", "dot", "dotx", "odp", "odt", "pot", "ppt", "xls"])
+_ARCHIVES: Final = frozenset(["7z", "bz2", "cab", "gz", "rar", "tar", "tbz2", "tgz", "txz", "xz", "zip", "zipx", "zst"])
+UNPACK_ARCHIVE: Final = "No parser reads an archive. Unpack it, and submit the files in it."
 _EXTENSIONS: Final = frozenset(f"{_DOCUMENTED} {_UNDOCUMENTED}".split())
 
 
@@ -31,9 +33,18 @@ def has_office_extension(filename: str) -> bool:
     return _extension(filename) in _ZIPPED_OFFICE | _OTHER_OFFICE
 
 
+def has_archive_extension(filename: str) -> bool:
+    """True for names such as ``invoices.zip`` and ``scans.tar.gz``."""
+    return _extension(filename) in _ARCHIVES
+
+
 def explain_refusal(error: ParsegateError, filename: str) -> ParsegateError:
-    """Correct the provider's "unsupported" for an Office type that it does support: the file itself is at fault."""
-    if error.reason != "UNSUPPORTED_FILE_TYPE" or _extension(filename) not in _ZIPPED_OFFICE:
+    """Explain the provider's "unsupported" for an archive, and for an Office type that it does support."""
+    if error.reason != "UNSUPPORTED_FILE_TYPE":
+        return error
+    if has_archive_extension(filename):
+        return DocumentRefused(UNPACK_ARCHIVE, reason=error.reason)
+    if _extension(filename) not in _ZIPPED_OFFICE:
         return error
     return DocumentRefused(
         f"The provider reads .{_extension(filename)} files, but cannot open this one. It is probably damaged, "

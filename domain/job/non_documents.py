@@ -8,6 +8,7 @@ them parsed locally.
 
 from typing import Final
 
+from domain.job.document_extensions import UNPACK_ARCHIVE, has_archive_extension
 from domain.job.documents import NON_DOCUMENT
 from domain.job.rows import JobRow
 
@@ -25,7 +26,12 @@ _EARLIER_WARNING: Final = (
 PRIVATE_KEY_WARNING: Final = (
     "The file is parsed locally and is not uploaded, because it is a private key, or holds one."
 )
-NON_DOCUMENT_WARNINGS: Final = frozenset({NON_DOCUMENT_WARNING, PRIVATE_KEY_WARNING, _EARLIER_WARNING})
+PUBLIC_KEY_WARNING: Final = (
+    "The file is parsed locally and is not uploaded, because it is a public key or a certificate."
+)
+NON_DOCUMENT_WARNINGS: Final = frozenset(
+    {NON_DOCUMENT_WARNING, PRIVATE_KEY_WARNING, PUBLIC_KEY_WARNING, _EARLIER_WARNING}
+)
 """Every wording that a stored result may have."""
 NON_DOCUMENT_NOT_UPLOADED: Final = f"It was not uploaded, because it is {WHAT_IS_NO_DOCUMENT}. {HOW_TO_SEND}"
 """Ends a refusal."""
@@ -37,9 +43,13 @@ PRIVATE_KEY_NOT_UPLOADED: Final = "It is a private key, so it was not uploaded. 
 """The whole refusal of a binary key."""
 
 
-def refusal_of_unknown_type(*, has_private_key: bool) -> str:
+def refusal_of_unknown_type(filename: str, *, has_private_key: bool) -> str:
     """Say why a non-document that no parser reads gets no result."""
-    return PRIVATE_KEY_NOT_UPLOADED if has_private_key else UNKNOWN_TYPE_NOT_UPLOADED
+    if has_private_key:
+        return PRIVATE_KEY_NOT_UPLOADED
+    if has_archive_extension(filename):
+        return f"It is not a document, so it was not uploaded. {UNPACK_ARCHIVE}"
+    return UNKNOWN_TYPE_NOT_UPLOADED
 
 
 def is_non_document(job: JobRow) -> bool:

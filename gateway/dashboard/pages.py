@@ -28,6 +28,7 @@ from gateway.dashboard.login_redirect import MISSED_MESSAGES
 from gateway.dashboard.money import BUDGETS_PATH
 from gateway.dashboard.money_pages import BudgetsPage
 from gateway.dashboard.overview import OverviewPage
+from gateway.dashboard.purchase_lists import PurchaseLists
 from gateway.dashboard.return_paths import safe_next_path
 from gateway.dashboard.service_pages import DeadLettersPage, ServicePage, WebhooksPage
 from gateway.dashboard.session import (
@@ -75,10 +76,11 @@ def dashboard_routes(
     reports = asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
     dead_letters = DeadLetterCount(dependencies)
     savings = HourlySavings()
+    purchases = PurchaseLists(dependencies)
     retry_quotes = RetryQuotes(dependencies, counting)
     return {
-        HOME: HomePage(dependencies, dead_letters, savings, reports),
-        "/dashboard/money": HomeFigures(dependencies, dead_letters, savings),
+        HOME: HomePage(dependencies, dead_letters, savings, purchases, reports),
+        "/dashboard/money": HomeFigures(dependencies, dead_letters, savings, purchases),
         DRIFTS_PATH: DriftsPage(dependencies),
         "/dashboard/drifts/{drift_id:int(min=1,max=9223372036854775807)}": DriftPage(dependencies),
         "/dashboard/overview": OverviewPage(dependencies, reports),
@@ -94,7 +96,7 @@ def dashboard_routes(
         KEPT_PATH: KeptPage(dependencies),
         "/dashboard/upload": UploadPage(dependencies),
         **job_routes(dependencies, retry_quotes),
-        "/dashboard/service": ServicePage(dependencies),
+        "/dashboard/service": ServicePage(dependencies, purchases),
         "/dashboard/dead-letters": DeadLettersPage(dependencies, dead_letters),
         "/dashboard/webhooks": WebhooksPage(dependencies, rejections),
         "/dashboard/login": LogIn(dependencies, sessions),

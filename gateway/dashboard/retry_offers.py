@@ -6,12 +6,11 @@ from domain.errors import FAILURES_BEFORE_PARSING, NotFound, RequestConflict, St
 from domain.job.document_extensions import has_document_extension
 from domain.job.fallback import has_mock_pages
 from domain.job.local_kinds import has_local_kind
-from domain.job.local_only import has_local_only_tag
 from domain.job.states import FINAL, JobState
 from gateway.dashboard.words.labels import counted
 from gateway.dependencies import Dependencies
 from gateway.v1.documents.redo_candidates import is_never_uploaded
-from models.jobs.local_choices import check_not_tagged, jobs_of_submission, mode_kept_by_retry
+from models.jobs.local_choices import check_not_tagged, is_tagged, jobs_of_submission, mode_kept_by_retry
 from models.jobs.redo import WITHOUT_RESULT
 from models.jobs.unbought import find_taken_job
 from models.tables import Document, Job
@@ -45,12 +44,15 @@ def has_pages_to_buy(last: Job) -> bool:
 
 def describe_routed_pages(job: Job) -> str | None:
     """Say how to buy the pages that routing kept local, if a result has any that may be bought. No retry buys them."""
-    if job.state != JobState.COMPLETED or not job.local_pages or has_local_only_tag(job.tags):
+    if job.state != JobState.COMPLETED or not job.local_pages or is_tagged(job):
         return None
-    return (
+    advice = (
         f"Routing parsed {counted(job.local_pages, 'page')} locally. To buy the free pages, upload the file again on "
         "the same tier, and choose to pay for “Every page”."
     )
+    if job.is_kept_local:
+        advice += " Local mode was chosen for this file, so that upload is free too. You can then buy it on its page."
+    return advice
 
 
 def check_offer(dependencies: Dependencies, last: Job, *, is_purchase: bool) -> None:
@@ -61,7 +63,7 @@ def check_offer(dependencies: Dependencies, last: Job, *, is_purchase: bool) -> 
     if not is_purchase:
         return
     check_not_tagged(last)
-    if is_never_uploaded(dependencies.store, last) or _has_unknown_type(dependencies, last.document):
+    if has_local_file(dependencies, last):
         raise RequestConflict(
             "The dashboard does not upload this file, because it is no document or LlamaParse cannot read it whole.",
             reason="stays_local",
@@ -79,6 +81,11 @@ def offers_purchase(dependencies: Dependencies, last: Job) -> bool:
     except StoreUnavailable, Waiting:
         return False  # The file cannot be checked now, and the rest of the page does not need it.
     return True
+
+
+def has_local_file(dependencies: Dependencies, job: Job) -> bool:
+    """Whether a job's file is of a kind that the dashboard never uploads. This may read it."""
+    return is_never_uploaded(dependencies.store, job) or _has_unknown_type(dependencies, job.document)
 
 
 def _has_unknown_type(dependencies: Dependencies, document: Document) -> bool:

@@ -18,9 +18,9 @@ from gateway.dashboard.fields import parse_choice
 from gateway.dashboard.form_errors import only_field
 from gateway.dashboard.frame import Page, redirect
 from gateway.dashboard.home.dead_letter_count import DeadLetterCount
-from gateway.dashboard.joblist.bulk import MAX_JOBS
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.paging import Paging
+from gateway.dashboard.purchase_lists import PurchaseLists
 from gateway.dashboard.return_paths import confirming_page
 from gateway.dashboard.service_limits import LimitView
 from gateway.dashboard.session import current_session, read_form
@@ -40,10 +40,10 @@ from models.admin.rejected_webhooks import count_rejections, latest_rejections
 from models.admin.runtime_settings import read_flags
 from models.admin.tokens import TokenScope
 from models.db.database import server_now
-from models.jobs.fallbacks import RECENT_DAYS, REDO_COMMAND, count_fallbacks, list_fallbacks
+from models.jobs.fallbacks import RECENT_DAYS, REDO_COMMAND, list_fallbacks
 from models.jobs.listing import JobFilter, list_jobs
 from models.jobs.local_switch import count_exempt_jobs, count_waiting_jobs
-from models.jobs.unbought import LISTED_DAYS, count_unbought, list_unbought
+from models.jobs.unbought import LISTED_DAYS
 from models.ratelimit.breakers import list_breakers
 from models.ratelimit.status import WaitingJob, list_limits, list_waiting_jobs
 from models.tables import Job
@@ -62,8 +62,9 @@ MODES: Final[Mapping[Mode, str]] = {
 class ServicePage(Page):
     """``/dashboard/service``."""
 
-    def __init__(self, dependencies: Dependencies) -> None:
+    def __init__(self, dependencies: Dependencies, purchases: PurchaseLists) -> None:
         super().__init__(dependencies)
+        self._purchases = purchases
         self._mode = ModeResource(dependencies)
         self._limits = LimitsResource(dependencies)
 
@@ -117,16 +118,11 @@ class ServicePage(Page):
         mode = self._mode.show()
         return {
             **(_exempt_jobs(viewer, formatter) if mode.is_local_by_choice else {}),
-            **({} if mode.mode is Mode.LOCAL else _unbought_documents(req, viewer, formatter)),
+            **({} if mode.mode is Mode.LOCAL else self._unbought_documents(req, viewer, formatter)),
+            **self._fallbacks(req, viewer, formatter),
             "mode": mode,
             "is_out_of_credits": is_out_of_credits(mode.mode, formatter.now),
-            "fallback_count": count_fallbacks(viewer.reach, formatter.now),
-            "fallbacks": Paging(req, "fallbacks", MAX_FALLBACKS).read(
-                partial(list_fallbacks, viewer.reach, formatter.now)
-            ),
             "waiting_page": waiting_page,
-            "fallback_days": RECENT_DAYS,
-            "redo_command": REDO_COMMAND,
             "modes": MODES,
             "fields": fields,
             "endpoints": [
@@ -141,23 +137,28 @@ class ServicePage(Page):
             ],
         }
 
+    def _unbought_documents(self, req: falcon.asgi.Request, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+        """What local mode left without a paid result."""
+        taken = self._purchases.taken(viewer.reach, formatter.now)
+        page = Paging(req, "taken", MAX_FALLBACKS).cut(taken.jobs)
+        return {"taken": taken, "taken_page": page, "taken_days": LISTED_DAYS}
+
+    def _fallbacks(self, req: falcon.asgi.Request, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+        page = Paging(req, "fallbacks", MAX_FALLBACKS).read(partial(list_fallbacks, viewer.reach, formatter.now))
+        return {
+            "fallback_count": self._purchases.fallbacks(viewer.reach, formatter.now).count,
+            "fallbacks": page,
+            "fallback_obstacles": self._purchases.find_obstacles(page.rows),
+            "fallback_days": RECENT_DAYS,
+            "redo_command": REDO_COMMAND,
+        }
+
 
 def _exempt_jobs(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
     """How many jobs asked for the provider in spite of local mode. A setting does not record when that began."""
     switch = read_flags().local_switch
     since = formatter.now - timedelta(days=RECENT_DAYS) if switch is None else switch.at
     return {"exempt_count": count_exempt_jobs(viewer.reach, since), "exempt_since": formatter.time(since)}
-
-
-def _unbought_documents(req: falcon.asgi.Request, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-    """What local mode left without a paid result. One review takes at most `MAX_JOBS` of them."""
-    taken = list_unbought(viewer.reach, formatter.now, MAX_JOBS)
-    return {
-        "taken": taken,
-        "taken_count": len(taken) if len(taken) < MAX_JOBS else count_unbought(viewer.reach, formatter.now),
-        "taken_page": Paging(req, "taken", MAX_FALLBACKS).cut(taken),
-        "taken_days": LISTED_DAYS,
-    }
 
 
 def _with_budget_cause(waiting: WaitingJob, job: Job) -> WaitingJob:

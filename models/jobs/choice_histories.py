@@ -58,8 +58,9 @@ class Histories:
         self._reach = reach
         self._histories: defaultdict[tuple[str, str], History] = defaultdict(History)
 
-    def __iter__(self) -> Iterator[History]:
-        return iter(self._histories.values())
+    def of_file(self, file: str | None, tenant: str) -> History:
+        """A file's history in a tenant. It is empty if nothing was read about it."""
+        return self._histories.get((file or "", tenant), History())
 
     def lasting_choices(self) -> dict[str, datetime]:
         """The files for which a tenant's choice lasts, each with the time of the latest."""

@@ -1,4 +1,4 @@
-"""Plans a submission that has no job yet, as its job would be planned. For quotes and advisory checks."""
+"""Plans a submission or a retry that has no job yet, as its job would be planned. For quotes and advisory checks."""
 
 from collections.abc import Mapping
 from dataclasses import asdict
@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from domain.job.coverage import coverage_of
+from domain.job.coverage import Coverage, coverage_of, wanted_pages
 from domain.job.documents import PageCount
 from domain.job.duplicates import work_keys_for
 from domain.job.page_ranges import billable_pages
@@ -54,3 +54,39 @@ def plan_submission(
         shared_key=keys.shared,
     )
     return plan(coverage_of(job), find_duplicates(job, settings, now).known, easy=easy)
+
+
+def find_unpaid_pages(
+    settings: Settings, now: datetime, last: Job, pages: PageSet, *, upload_name: str, tier: str, is_private: bool
+) -> PageSet:
+    """The pages that a retry could not copy from other jobs. They are open-ended if the count is an estimate.
+
+    That includes those which another job is still paying for, because it may fail.
+
+    Args:
+        last: the counted job that the retry repeats.
+        pages: those that the retry parses; none stands for the whole document.
+        upload_name, tier, is_private: those of the retry.
+    """
+    document = last.document
+    private_user = document.user_id if is_private else None
+    keys = work_keys_for(settings, str(document.raw_sha256), upload_name, tier, last.options, last.tenant, private_user)
+    retry = Job(
+        job_id=UUID(int=0),
+        document=document,
+        tenant=last.tenant,
+        is_private=is_private,
+        state=JobState.RECEIVED,
+        tier=tier,
+        options=last.options,
+        pages=last.pages,
+        pages_guessed=last.pages_guessed,
+        page_count=last.page_count,
+        parsed_pages=last.parsed_pages if pages else None,
+        failed_pages=last.failed_pages,
+        work_key=keys.own,
+        shared_key=keys.shared,
+    )
+    others = [known for known in find_duplicates(retry, settings, now).known if known.job_id != last.job_id]
+    planned = plan(Coverage(pages or wanted_pages(retry)), others)
+    return planned.buy | planned.wait_for

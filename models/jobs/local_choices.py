@@ -1,7 +1,9 @@
 """Applies the tags and the choices of local mode to retries. `models.jobs.choice_histories` finds the choices."""
 
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from datetime import datetime
+from uuid import UUID
 
 from domain.errors import RequestConflict
 from domain.job.callers import Caller
@@ -30,7 +32,7 @@ from models.jobs.local_only import (
     find_tagged_contents,
     was_uploaded,
 )
-from models.jobs.unbought import find_taken_job
+from models.jobs.unbought import find_taken_job, find_taken_jobs
 from models.tables import Job
 
 
@@ -94,8 +96,8 @@ def mode_for_retry(job: Job, last: Job, flags: LocalFlags, active: EffectiveMode
 def mode_kept_by_retry(job: Job, last: Job) -> JobMode | None:
     """The local mode that a plain retry has on any server, or None if it may upload the file."""
     if job.job_id == last.job_id and _was_cancelled_by_switch(last):
-        is_tagged = _find_restriction(last, lifts_choice=True) is not None
-        return STILL_LOCAL if is_tagged or _has_other_choice(last) else None
+        has_tagged_file = _find_restriction(last, lifts_choice=True) is not None
+        return STILL_LOCAL if has_tagged_file or _has_other_choice(last) else None
     if _has_reached_provider(last):
         return None
     jobs = jobs_of_submission(last)
@@ -106,9 +108,14 @@ def mode_kept_by_retry(job: Job, last: Job) -> JobMode | None:
     return None
 
 
+def is_tagged(last: Job) -> bool:
+    """Whether the job's document, or another one with its bytes, has the tag `local-only`."""
+    return has_local_only_tag(last.tags) or _find_restriction(last, lifts_choice=True) is not None
+
+
 def check_not_tagged(last: Job) -> None:
-    """Raise `RequestConflict` if the job's document, or another one with its bytes, has the tag `local-only`."""
-    if has_local_only_tag(last.tags) or _find_restriction(last, lifts_choice=True):
+    """Raise `RequestConflict` if the job `is_tagged`."""
+    if is_tagged(last):
         raise RequestConflict(
             f"A document with this file has the tag {LOCAL_ONLY_TAG}, so it is not uploaded.", reason="stays_local"
         )
@@ -125,6 +132,25 @@ def check_only_switched(last: Job) -> None:
         )
 
 
+def find_purchase_restrictions(latest: Sequence[Job]) -> dict[UUID, Restriction]:
+    """The jobs that `check_not_tagged` or `check_only_switched` would refuse, by id. It takes few queries for many."""
+    chosen_documents = {
+        job.document_id
+        for reach, taken in _by_reach(find_taken_jobs(latest).values()).items()
+        for job in _with_other_choice(taken, reach)
+    }
+    restrictions = {}
+    for reach, jobs in _by_reach(latest).items():
+        hashes = [job.document.content_sha256 for job in jobs if job.document.content_sha256]
+        tagged = find_tagged_contents(hashes, reach)
+        for job in jobs:
+            if has_local_only_tag(job.tags) or job.document.content_sha256 in tagged:
+                restrictions[job.job_id] = Restriction.TAG
+            elif job.document_id in chosen_documents:
+                restrictions[job.job_id] = Restriction.CHOICE
+    return restrictions
+
+
 def _was_cancelled_by_switch(job: Job) -> bool:
     if job.state != JobState.CANCELLED or job.mode not in PROVIDER_MODES:
         return False
@@ -134,14 +160,31 @@ def _was_cancelled_by_switch(job: Job) -> bool:
 
 def _has_other_choice(taken: Job) -> bool:
     """Whether anything but a switch chose local mode for the file of a job that a switch took."""
-    document = taken.document
-    content = document.content_sha256
-    urls = [document.source] if content is None and document.source is not None else []
-    histories = read_histories([] if content is None else [content], urls, _reach_of(taken))
-    # Only a program's plain submission gets to the provider without lifting the choices before it.
-    lifts_choices = taken.mode in PROVIDER_MODES or taken.redoes is not None or _is_of_person(taken)
-    lifted_at = taken.created_at if lifts_choices else NEVER
-    return any(history.requested_at > max(lifted_at, history.bought_at) for history in histories)
+    return bool(_with_other_choice([taken], _reach_of(taken)))
+
+
+def _with_other_choice(taken: Sequence[Job], reach: Reach) -> list[Job]:
+    """Those of the jobs for which `_has_other_choice` is true. `reach` binds all of them."""
+    documents = [job.document for job in taken]
+    hashes = [document.content_sha256 for document in documents if document.content_sha256]
+    urls = [document.source for document in documents if document.source and not document.content_sha256]
+    histories = read_histories(hashes, urls, reach)
+    chosen = []
+    for job, document in zip(taken, documents, strict=True):
+        history = histories.of_file(document.content_sha256 or document.source, document.tenant)
+        # Only a program's plain submission gets to the provider without lifting the choices before it.
+        lifts_choices = job.mode in PROVIDER_MODES or job.redoes is not None or _is_of_person(job)
+        lifted_at = job.created_at if lifts_choices else NEVER
+        if history.requested_at > max(lifted_at, history.bought_at):
+            chosen.append(job)
+    return chosen
+
+
+def _by_reach(jobs: Iterable[Job]) -> dict[Reach, list[Job]]:
+    groups = defaultdict(list)
+    for job in jobs:
+        groups[_reach_of(job)].append(job)
+    return groups
 
 
 def _is_of_person(first: Job) -> bool:

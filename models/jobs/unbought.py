@@ -3,17 +3,19 @@
 Such a document was parsed locally, failed there or was cancelled, and may have some paid pages.
 """
 
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
+from uuid import UUID
 
-from peewee import SQL, fn
+from peewee import SQL, chunked, fn
 
 from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.local_switch import TAKEN_BY_LOCAL_MODE
 from domain.job.states import JobState, Provenance
 from domain.reach import Reach
 from models.db.database import reading, without_plan_cache
-from models.jobs.local_only import is_local_only
+from models.jobs.local_only import IDS_PER_QUERY, is_local_only
 from models.jobs.unresolved import few_within
 from models.tables import Document, History, Job
 
@@ -40,6 +42,17 @@ def find_taken_job(last: Job) -> Job | None:
     with reading():
         found: Job | None = query.first()
     return found
+
+
+def find_taken_jobs(latest: Sequence[Job]) -> dict[UUID, Job]:
+    """`find_taken_job` for many jobs, by the ids of their documents."""
+    query = _taken_jobs(Job).select(Job, Document).join_from(Job, Document).order_by(Job.created_at)
+    with reading():
+        return {
+            taken.document_id: taken
+            for some in chunked(latest, IDS_PER_QUERY)
+            for taken in query.where(Job.document.in_([job.document_id for job in some]))
+        }
 
 
 def _latest_jobs(reach: Reach, now: datetime) -> Any:

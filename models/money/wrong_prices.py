@@ -5,6 +5,8 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, Final
 
+from peewee import fn
+
 from domain.money.discrepancies import WrongPrice
 from domain.money.pricing import costs_tier_price
 from domain.money.settlement import DriftKind
@@ -61,6 +63,8 @@ def _bills_by_price(reach: Reach) -> dict[tuple[str, int, int], list[Any]]:
 
 
 def _last_billed_as_expected(tier: str, page_price: int, since: datetime, reach: Reach) -> datetime | None:
+    # A cost that an admin entered is settled when it is typed, however old its bill is.
+    entered_by_hand = Drift.select().where(Drift.attempt == Attempt.attempt_id, Drift.explained_by.is_null(False))
     query = within(Attempt.select(Attempt.settled_at).join(Job), reach).where(
         Attempt.settled_at > since,
         Job.tier == tier,
@@ -68,6 +72,7 @@ def _last_billed_as_expected(tier: str, page_price: int, since: datetime, reach:
         Attempt.billed > 0,
         Attempt.billed == Attempt.parsed_pages * Attempt.page_price,
         ~Attempt.assumed,
+        ~fn.EXISTS(entered_by_hand),
     )
     last = query.order_by(Attempt.settled_at.desc()).first()
     return None if last is None else last.settled_at

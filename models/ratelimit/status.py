@@ -133,11 +133,18 @@ def list_limits(limits: Limits, now: datetime) -> list[LimitStatus]:
         account = load_account(limits, rows)
         current = account.limits
         found = [_group_status(name, rows, limits, account, now) for name in _GROUPS]
-        return [
-            *found,
-            _hourly_status(rows[SHARED], limits, account, now),
-            _in_flight_status(rows["in_flight"], limits, current, now),
-        ]
+        hourly = _hourly_status(rows[SHARED], limits, account, now)
+        in_flight = _in_flight_status(rows["in_flight"], limits, current, now)
+    return [
+        *found,
+        replace(hourly, waiting=_count_held_up(found, HoldUp.HOURLY)),
+        replace(in_flight, waiting=_count_held_up(found, HoldUp.IN_FLIGHT)),
+    ]
+
+
+def _count_held_up(groups: Sequence[LimitStatus], hold_up: HoldUp) -> int:
+    """A limit on all calls has no queue of its own. The calls that it holds up wait in those of their groups."""
+    return sum(group.waiting for group in groups if group.hold_up is hold_up)
 
 
 def _group_status(

@@ -1,7 +1,12 @@
 """The cost that an admin enters for a billing discrepancy, in a real browser."""
 
+from datetime import timedelta
+
 from playwright.sync_api import expect
 
+from domain.money.settlement import DriftKind
+from models.tables import Attempt
+from tests.browser.day import NOON, budgets, drifted, overbilled
 from tests.support.browser_cases import PHONE_AND_DESKTOP
 
 
@@ -26,3 +31,19 @@ def test_a_mistyped_cost_is_listed_and_corrected_without_a_new_explanation(visit
     expect(row.locator("[data-label='Counted in budgets']")).to_contain_text(" 30 credits")
     expect(row).to_contain_text("See the invoice")
     expect(row).not_to_contain_text("Check the cost")
+
+
+def test_a_cost_that_is_entered_by_hand_leaves_the_advice_about_a_wrong_price(visit, empty):
+    budgets(NOON)
+    unreported = drifted(NOON - timedelta(hours=2), DriftKind.NEVER_REPORTED, 30, None, tier="agentic")
+    Attempt.update(parsed_pages=3, page_price=10_000).where(Attempt.attempt_id == unreported.attempt_id).execute()
+    for pages in (1, 2):
+        overbilled(NOON - timedelta(hours=1), pages=pages)
+    page = visit.log_in()
+    page.goto(f"{visit.gateway.url}/dashboard/drifts/1")
+    page.get_by_role("textbox", name="Explanation").fill("See the invoice")
+    page.get_by_label("Actual cost in credits").fill("30")
+    page.get_by_role("button", name="Save").click()
+
+    expect(page.locator(".notice")).to_be_visible()
+    expect(page.locator(".wrong-price")).to_contain_text("2 bills")

@@ -14,6 +14,7 @@ from gateway.dashboard.drift_view import DRIFTS_PATH
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.search import UNRESOLVED
 from gateway.dashboard.money import BUDGETS_PATH, Formatter, MoneyOverview, Viewer
+from gateway.dashboard.purchase_lists import PurchaseLists
 from gateway.dashboard.words.labels import MAX_COUNT, counted, counted_jobs, words
 from gateway.http.urls import url
 from gateway.v1.admin.operations import ModeResponse
@@ -22,8 +23,6 @@ from models.admin.gauges import overdue_s
 from models.admin.rejected_webhooks import count_recent_rejections
 from models.admin.runtime_settings import read_flags
 from models.admin.tokens import list_expiring
-from models.jobs.fallbacks import count_fallbacks
-from models.jobs.unbought import count_unbought
 from models.jobs.unresolved import (
     count_deferred,
     count_unresolved,
@@ -61,6 +60,7 @@ def attention_items(
     mode: ModeResponse,
     dead_letters: int | None,
     store_problem: str | None,
+    purchases: PurchaseLists,
 ) -> list[Item]:
     """List a viewer's items. `dead_letters` is their number, or None if they could not be counted."""
     items = [
@@ -68,8 +68,8 @@ def attention_items(
         *_provider_items(mode, formatter),
         *_budget_items(today, mode.mode),
         *_job_items(viewer, formatter, today),
-        *_fallback_items(viewer, formatter),
-        *_taken_items(viewer, formatter, mode.mode),
+        *_fallback_items(viewer, formatter, purchases),
+        *_taken_items(viewer, formatter, purchases, mode.mode),
         *_billing_items(today),
         *_receiver_items(viewer),
         *_token_items(viewer, formatter),
@@ -171,15 +171,15 @@ def _job_items(viewer: Viewer, formatter: Formatter, today: MoneyOverview) -> It
         yield Item("failed", f"{counted_jobs(failed)} failed", detail, "Review jobs", link)
 
 
-def _fallback_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
-    if count := count_fallbacks(viewer.reach, formatter.now, MAX_COUNT + 1):
+def _fallback_items(viewer: Viewer, formatter: Formatter, purchases: PurchaseLists) -> Iterator[Item]:
+    if count := purchases.fallbacks(viewer.reach, formatter.now).count:
         detail = "The local parser stood in for LlamaParse."
         link = f"{url(SERVICE_PATH)}#fallbacks"
         yield Item("fallbacks", f"{counted_jobs(count)} got a fallback result", detail, "Redo them", link)
 
 
-def _taken_items(viewer: Viewer, formatter: Formatter, mode: Mode) -> Iterator[Item]:
-    if mode is not Mode.LOCAL and (count := count_unbought(viewer.reach, formatter.now, MAX_COUNT + 1)):
+def _taken_items(viewer: Viewer, formatter: Formatter, purchases: PurchaseLists, mode: Mode) -> Iterator[Item]:
+    if mode is not Mode.LOCAL and (count := purchases.taken(viewer.reach, formatter.now).count):
         detail = "Local mode began while these documents waited for LlamaParse."
         link = f"{url(SERVICE_PATH)}#taken"
         yield Item("taken", f"{counted_jobs(count)} left without a paid result", detail, "Buy them", link)

@@ -12,6 +12,7 @@ from gateway.dashboard.home.dead_letter_count import DeadLetterCount
 from gateway.dashboard.home.hourly_savings import HourlySavings
 from gateway.dashboard.job_view import job_views
 from gateway.dashboard.money import Formatter, Viewer, load_overview
+from gateway.dashboard.purchase_lists import PurchaseLists
 from gateway.dashboard.spending import Grouped, Savings, SpendingView, groupings_for, parse_grouping
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -29,11 +30,18 @@ TOP_SPENDERS: Final = 4
 class HomeFigures(Page):
     """``GET /dashboard/money``: the figures that are cheap enough to poll."""
 
-    def __init__(self, dependencies: Dependencies, dead_letters: DeadLetterCount, savings: HourlySavings) -> None:
+    def __init__(
+        self,
+        dependencies: Dependencies,
+        dead_letters: DeadLetterCount,
+        savings: HourlySavings,
+        purchases: PurchaseLists,
+    ) -> None:
         super().__init__(dependencies)
         self._mode = ModeResource(dependencies)
         self._dead_letters = dead_letters
         self._savings = savings
+        self._purchases = purchases
 
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -57,7 +65,7 @@ class HomeFigures(Page):
             "mode": mode.mode,
             # An admin sees every budget, and only the global ones limit all that is shown here.
             "budgets": [one for one in today.budgets if one.is_global or not (viewer.is_admin or one.member)],
-            "attention": attention_items(viewer, formatter, today, mode, dead_letters, store_problem),
+            "attention": attention_items(viewer, formatter, today, mode, dead_letters, store_problem, self._purchases),
             "jobs": job_views(jobs, formatter, viewer.reach),
             "submit_url": origin + url("/v1/documents"),
         }
@@ -71,9 +79,10 @@ class HomePage(HomeFigures):
         dependencies: Dependencies,
         dead_letters: DeadLetterCount,
         savings: HourlySavings,
+        purchases: PurchaseLists,
         reports: asyncio.Semaphore,
     ) -> None:
-        super().__init__(dependencies, dead_letters, savings)
+        super().__init__(dependencies, dead_letters, savings, purchases)
         self._reports = reports
 
     @requires(TokenScope.READ)

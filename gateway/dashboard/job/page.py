@@ -28,6 +28,7 @@ from gateway.dashboard.job_view import JOBS_PATH, JobView, provenance_style, pro
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.retry_offers import describe_routed_pages, offers_purchase, would_fail_again
 from gateway.dashboard.session import current_session, read_form
+from gateway.dashboard.words.withheld_files import describe_withheld
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_or_deleted_job
@@ -115,6 +116,8 @@ class JobPage(Page):
         may_retry = may_resubmit and (state in WITHOUT_RESULT or has_gaps) and not would_fail_again(job)
         saving = saved_by_job([job], viewer.reach)[job.job_id]
         estimate = estimate_of(job, self._settings.prices_at(formatter.now))
+        seen = JobView.from_job(job, formatter, completeness_of(source), saving)
+        advises_options = (has_long_sheet(job) or is_non_document(job)) and not would_fail_again(job)
         return {
             "story": [
                 (
@@ -126,7 +129,7 @@ class JobPage(Page):
             "job": job,
             "source": source,
             "drifts": job_drift_views(job.job_id, formatter),
-            "seen": JobView.from_job(job, formatter, completeness_of(source), saving),
+            "seen": _as_withheld(seen) if advises_options else seen,
             "has_user": job.document.user_id != NO_USER,
             "is_final": state in FINAL,
             "estimate": None if estimate is None else formatter.priced_for(job).amount(estimate),
@@ -143,11 +146,16 @@ class JobPage(Page):
             "may_delete": may_change and is_own,
             "may_cancel": may_change and is_own and state not in FINAL,
             "may_retry": may_retry,
-            "advises_options": (has_long_sheet(job) or is_non_document(job)) and not would_fail_again(job),
+            "advises_options": advises_options,
             "is_retry_local": may_retry and mode_kept_by_retry(job, job) is not None,
             "may_upload": may_resubmit and offers_purchase(self._dependencies, job),
             "retry_id": last.job_id if last.redoes and last.job_id != source.job_id else None,
         }
+
+
+def _as_withheld(seen: JobView) -> JobView:
+    warnings = [describe_withheld(warning, seen.filename) for warning in seen.warnings]
+    return replace(seen, warnings=warnings, message=seen.message and describe_withheld(seen.message, seen.filename))
 
 
 def _deleted_context(job_id: UUID, deleted_at: datetime, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:

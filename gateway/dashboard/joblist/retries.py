@@ -22,6 +22,7 @@ class Candidate:
         cost: None if it is not known.
         only_if_local: the review promises local mode, so the retry must be refused if the mode changes meanwhile.
         is_duplicate: an earlier candidate buys the same pages, so this one is free.
+        is_reused: another job has paid for all its pages.
     """
 
     job: Job
@@ -30,6 +31,7 @@ class Candidate:
     is_uploaded: bool = False
     only_if_local: bool = False
     is_duplicate: bool = False
+    is_reused: bool = False
 
     @property
     def message(self) -> str | None:
@@ -56,4 +58,5 @@ def _candidate(quote: RetryQuote, formatter: Formatter, *, is_duplicate: bool) -
         is_uploaded=quote.is_uploaded,
         only_if_local=quote.mode is Mode.LOCAL,
         is_duplicate=is_duplicate,
+        is_reused=quote.is_reused,
     )

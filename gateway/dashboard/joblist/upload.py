@@ -1,6 +1,7 @@
 """Submits each file of the upload form as a job of its own."""
 
 from contextlib import suppress
+from io import BytesIO
 from typing import Any, Final
 from uuid import NAMESPACE_OID, uuid5
 
@@ -15,7 +16,7 @@ from domain.job.submission import Submission
 from domain.settings import Mode
 from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
 from gateway.dashboard.session import FORM_KEY, check_form_key, current_session
-from gateway.dashboard.words.local_files import LOCAL_MODE, PRIVATE_KEY
+from gateway.dashboard.words.local_files import LOCAL_MODE, PRIVATE_KEY, PUBLIC_KEY
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.forms import Fields
@@ -28,7 +29,8 @@ from gateway.v1.money.page_counts import PageCounter
 from models.jobs.local_choices import find_known_files
 from models.jobs.records import Accepted, upload_path
 from models.tables import Job
-from parsegate_local.file_types.file_kind import file_suffix
+from parsegate_local.file_types.file_kind import HEAD_BYTES, file_suffix
+from parsegate_local.file_types.public_keys import detect_public_key
 
 MAX_FILES: Final = 500
 UNNAMED: Final = "(no name)"
@@ -86,7 +88,7 @@ class FileSubmitter(Service):
         except (*ITEM_ERRORS, StoreUnavailable, Waiting):
             return  # Its job checks it again.
         if counted.has_unknown_type and counted.in_mode_of(submission).pages.kind == NON_DOCUMENT:
-            message = refusal_of_unknown_type(has_private_key=counted.has_private_key)
+            message = refusal_of_unknown_type(filename, has_private_key=counted.has_private_key)
             raise DocumentRefused(message, reason="UNSUPPORTED_FILE_TYPE")
 
     async def _why_local(self, job: Job, submission: Submission, restriction: Restriction | None) -> str | None:
@@ -108,7 +110,10 @@ class FileSubmitter(Service):
         if counted.has_private_key:
             return PRIVATE_KEY
         priced = counted.in_mode_of(submission)
-        return priced.pages.kind if priced.has_local_kind else None
+        if not priced.has_local_kind:
+            return None
+        head = await run_in(self._pool, self._store.read_head, path, HEAD_BYTES)
+        return PUBLIC_KEY if detect_public_key(BytesIO(head)) else priced.pages.kind
 
     def _accept(self, submission: Submission, upload: Upload, initiator: str) -> Accepted:
         store, quotas = self._store, self._settings.storage_quotas

@@ -2,14 +2,18 @@
 
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
+from datetime import datetime
+from functools import partial
 from uuid import UUID
 
 import falcon.asgi
 from pydantic import Field
 
 from domain.errors import NotFound, RequestRejected
+from domain.job.document_extensions import has_document_extension
 from domain.job.local_kinds import has_local_kind
 from domain.job.local_only import has_local_only_tag
+from domain.job.page_sets import EMPTY, PageSet
 from domain.job.price_fields import Fields
 from domain.job.states import JobState
 from domain.money.amounts import ZERO, Millicredits, to_credits, to_usd
@@ -27,10 +31,12 @@ from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.actions import RetryRequest, read_retry_fields
-from gateway.v1.money.page_counts import PageCounter
+from gateway.v1.money.page_counts import WAIT_S, PageCounter
 from gateway.v1.money.rate import AssumedRate
+from llamaparse.file_names import with_extension
 from models.admin.runtime_settings import mode_of_process
 from models.admin.tokens import Bearer, TokenScope
+from models.jobs.known_pages import find_unpaid_pages
 from models.jobs.local_kinds import count_for_job
 from models.jobs.purchases import purchase_key
 from models.jobs.records import latest_job
@@ -48,6 +54,7 @@ class RetryQuote:
         amount: None if the document's pages cannot be counted or priced yet, or it is longer than estimated.
         fallback_note: says why the local parser may stand in for the provider.
         purchase_key: equal for retries that buy the same pages.
+        is_reused: it would copy every page from other jobs, and so upload nothing.
     """
 
     plan: RetryPlan
@@ -57,6 +64,7 @@ class RetryQuote:
     may_cost_more: MayCostMore | None = None
     fallback_note: str | None = None
     purchase_key: str | None = None
+    is_reused: bool = False
 
     @property
     def price_notes(self) -> list[str]:
@@ -67,12 +75,15 @@ class RetryQuote:
 
 
 class RetryQuoteResponse(AssumedRate):
-    """What a retry would upload and cost. Routing and reuse can make it cheaper."""
+    """What a retry would upload and cost. Routing can make it cheaper."""
 
     filename: Filename
     tier: Tier
     mode: Mode = Field(description="The mode that the new job would run in.")
-    is_uploaded: bool = Field(description="False if the document would stay local, or no job would be created.")
+    is_uploaded: bool = Field(
+        description="False if the document would stay local, if `is_reused`, or if no job would be created."
+    )
+    is_reused: bool = Field(description="True if other jobs have paid for every page, so that the retry is free.")
     credits: Number | None = Field(
         description="The price, in credits. Null if the pages cannot be counted yet, "
         "and for the rest of a document that is longer than estimated."
@@ -119,6 +130,7 @@ class RetryQuotes(Resource):
             tier=quote.plan.tier,
             mode=quote.mode,
             is_uploaded=quote.is_uploaded,
+            is_reused=quote.is_reused,
             credits=None if quote.amount is None else to_credits(quote.amount),
             usd=None if quote.amount is None else to_usd(quote.amount, prices.usd_per_credit),
             price_notes=quote.price_notes,
@@ -137,7 +149,9 @@ class RetryQuotes(Resource):
             return RetryQuote(plan, mode, is_uploaded=False)
         if may_count and plan.last.pages is None:
             await self._count(plan.last)
-        quote = _price(plan, mode, self._settings.prices_at(await run_in(self._pool, self._clock)))
+        now = await run_in(self._pool, self._clock)
+        unpaid = await self._find_unpaid_pages(plan, bearer, now, may_read=may_count)
+        quote = _price(plan, mode, self._settings.prices_at(now), unpaid)
         if not quote.is_uploaded:
             return quote
         return replace(
@@ -145,6 +159,24 @@ class RetryQuotes(Resource):
             fallback_note=await run_in(self._pool, self._describe_fallback, plan, mode),
             purchase_key=self._purchase_key(quote, bearer),
         )
+
+    async def _find_unpaid_pages(
+        self, plan: RetryPlan, bearer: Bearer, now: datetime, *, may_read: bool
+    ) -> PageSet | None:
+        """The pages that no other job has, or None if that cannot be known yet."""
+        job = plan.last
+        if job.pages is None or job.document.raw_sha256 is None or plan.fetches_source:
+            return None
+        name = job.document.filename
+        if may_read and not has_document_extension(name):
+            with suppress(NotFound, RequestRejected, Problem):
+                extension = await self._counting.detect_extension(
+                    self._store, job.document.raw_path, job.tenant, WAIT_S
+                )
+                name = with_extension(name, extension)
+        is_private = job.is_private or bearer.is_private
+        find = partial(find_unpaid_pages, upload_name=name, tier=plan.tier, is_private=is_private)
+        return await run_in(self._pool, find, self._settings, now, job, plan.pages)
 
     def _purchase_key(self, quote: RetryQuote, bearer: Bearer) -> str | None:
         plan = quote.plan
@@ -179,13 +211,15 @@ class RetryQuotes(Resource):
             job.page_count = asdict(count)
 
 
-def _price(plan: RetryPlan, mode: Mode, prices: Prices) -> RetryQuote:
+def _price(plan: RetryPlan, mode: Mode, prices: Prices, unpaid: PageSet | None) -> RetryQuote:
     job = plan.last
     unpriced = RetryQuote(plan, mode, is_uploaded=True, amount=None)
     if has_local_kind(job):
         return unpriced if plan.fetches_source else RetryQuote(plan, mode, is_uploaded=False)
     if job.pages is None:
         return unpriced
+    if unpaid == EMPTY:
+        return RetryQuote(plan, mode, is_uploaded=False, is_reused=True)
     try:
         page_plan = replan_again(job, plan.pages, prices, tier=plan.tier)
     except RequestRejected:
@@ -196,6 +230,8 @@ def _price(plan: RetryPlan, mode: Mode, prices: Prices) -> RetryQuote:
     is_renewal = job.state == JobState.COMPLETED and not plan.pages
     if is_renewal and job.paid_pages:
         pages = max(0, pages - job.paid_pages)
+    if unpaid is not None and not job.pages_guessed:
+        pages = min(pages, len(unpaid))
     may_cost_more = why_job_may_cost_more(job, pages, plan.pages)
     if may_cost_more is None and plan.fetches_source:
         may_cost_more = MayCostMore.NEW_FILE

@@ -151,18 +151,21 @@ def _print_review(quotes: Mapping[str, Json]) -> None:
         price = "a free duplicate" if is_duplicate else _describe_price(quote)
         click.echo(printable(f"  {quote['filename']} (job {job_id}, {price})"), err=True)
         purchases.append({**quote, "credits": 0, "usd": 0} if is_duplicate else quote)
-    click.echo(_describe_cost(len(quotes), purchases), err=True)
+    reused = sum(quote.get("is_reused", False) for quote in quotes.values())
+    click.echo(_describe_cost(len(quotes), purchases, reused), err=True)
 
 
 def _describe_price(quote: Json) -> str:
     return "price not known" if quote["credits"] is None else pluralize(quote["credits"], "credit")
 
 
-def _describe_cost(jobs: int, uploads: Sequence[Json]) -> str:
+def _describe_cost(jobs: int, uploads: Sequence[Json], reused: int) -> str:
     if not jobs:
         return "No jobs to retry."
     sentences = [f"{pluralize(jobs, 'job')} to retry."]
-    if local := jobs - len(uploads):
+    if reused:
+        sentences.append(f"{pluralize(reused, 'document')} will reuse pages that are already paid for, at no cost.")
+    if local := jobs - len(uploads) - reused:
         sentences.append(f"{pluralize(local, 'document')} will be parsed locally, for free.")
     if not uploads:
         return " ".join([*sentences, "Nothing will be uploaded."])

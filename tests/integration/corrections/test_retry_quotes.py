@@ -74,6 +74,43 @@ def test_the_quote_is_the_bill(site, name, content, fields, body, credits):
     assert site.world.stats()["jobs_created"] == quoted["is_uploaded"]
 
 
+@pytest.mark.parametrize(
+    ("name", "own", "duplicate", "body", "credits"),
+    [
+        ("a.pdf", {}, {}, {}, 0),
+        ("scan", {}, {}, {}, 0),
+        ("a.txt", {}, {}, {}, 0),
+        ("a.pdf", {"keep_local": "true"}, {}, {"upload_local": True}, 0),
+        ("a.pdf", {}, {"tier": "agentic"}, {"tier": "agentic"}, 0),
+        ("a.pdf", {}, {}, {"tier": "agentic"}, 30),
+        ("a.pdf", {}, {"options": '{"page_ranges": {"max_pages": 2}}'}, {}, 3),
+        ("a.pdf", {"options": '{"page_ranges": {"target_pages": "3"}}'}, {}, {}, 0),
+        ("a.pdf", {"options": '{"disable_cache": true}'}, {}, {}, 9),
+    ],
+)
+def test_the_quote_leaves_out_the_pages_that_a_duplicate_has_paid_for(site, name, own, duplicate, body, credits):
+    content = b"Some words." if name == "a.txt" else make_pdf(site.folder / "a.pdf", ["A.", "B.", "C."]).read_bytes()
+    job = cancelled(site, name, content, **own)
+    site.world.run_until(submit(site, name, content, **duplicate))
+
+    quoted = quote(site, job, **body).json()
+
+    assert (quoted["credits"], quoted["is_uploaded"], quoted["is_reused"]) == (credits, credits > 0, credits == 0)
+    assert site.wait(retry(site, job, **body)["job_id"]).cost == credits * 1000
+
+
+def test_neither_a_deleted_duplicate_nor_another_tenants_lowers_the_quote(site):
+    content = make_pdf(site.folder / "a.pdf", ["A.", "B.", "C."]).read_bytes()
+    job = cancelled(site, "a.pdf", content)
+    duplicate = site.world.run_until(submit(site, "a.pdf", content))
+    site.http.delete(f"/v1/documents/{duplicate.job_id}").raise_for_status()
+    other = site.gateway.client(TokenScope.SUBMIT, "other")
+    foreign = other.post("/v1/documents", files={"file": ("a.pdf", content)}, data={"tier": "cost_effective"})
+    assert site.world.run_until(get_job(uuid_of(foreign.json()["job_id"]))).cost == 9000
+
+    assert quote(site, job).json()["credits"] == 9
+
+
 def test_the_quote_names_the_second_attempt_that_doubles_the_bill(site):
     job = cancelled(site)
     quoted = quote(site, job).json()

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from domain.ratelimit.policy import EndpointGroup
+from gateway.dashboard import purchase_lists
 from models.admin.tokens import TokenScope
 from tests.integration.local_mode import ways_in
 from tests.integration.local_mode.installation import CREDITS, KEYLESS, LIVE, write
@@ -147,6 +148,39 @@ def test_the_switch_says_first_what_it_takes_and_cancels(site):
     assert site.http.get("/v1/mode").json()["mode"] == "real"
     site.send_form("service", scope=TokenScope.ADMIN, mode="mock", confirmed="yes")
     site.assert_nothing_was_sent()
+
+
+def test_a_document_that_was_tagged_after_a_switch_is_not_listed_as_unbought(site):
+    tagged = write("tagged.pdf")
+    write("public.pdf")
+    tagged_job, public_job = (site.post(name).json() for name in ("tagged.pdf", "public.pdf"))
+    site.set_mode("mock")
+    site.run_one_round()
+    site.finish_jobs()
+    body = {"sha256": [tagged], "document_ids": [tagged_job["document_id"]]}
+    site.http.post("/v1/local-only", json=body).raise_for_status()
+
+    switched_back = site.http.put("/v1/mode", json={"mode": "real"}).json()
+
+    status = site.visit("service").text
+    assert switched_back["unbought_jobs"] == 1
+    assert (tagged_job["job_id"] in status, public_job["job_id"] in status) == (False, True)
+
+
+def test_documents_that_stay_local_do_not_hide_an_older_one_that_can_be_bought(site, monkeypatch):
+    monkeypatch.setattr(purchase_lists, "MAX_JOBS", 2)
+    write("public.pdf")
+    job_id = site.post("public.pdf").json()["job_id"]
+    for name in ("a.json", "b.json", "c.json"):
+        Path(name).write_text(f'"{name}"')
+        site.post(name)
+    site.set_mode("mock")
+    site.run_one_round()
+    site.finish_jobs()
+    site.set_mode("real")
+
+    assert re.findall(r'name="job-([^"]+)"', site.visit("service").text) == [job_id]
+    assert "1 job left without" in site.visit("").text
 
 
 def test_the_switch_needs_no_review_if_nothing_waits(site):
