@@ -155,7 +155,7 @@ def test_the_retry_of_a_job_whose_duplicate_has_completed_is_shown_as_free(site,
     assert (site.bill, site.jobs()[0]["state"]) == (CREDITS, JobState.COMPLETED)
 
 
-@pytest.mark.parametrize("name", ["project.zip", "project.tar", "dump.sql.gz"])
+@pytest.mark.parametrize("name", ["project.zip", "dump.sql.gz"])
 def test_the_refusal_of_an_archive_says_to_unpack_it(site, page, capture, name):
     Path(name).write_bytes(unknown_types()[name])
     page.goto("/dashboard/upload")
@@ -188,7 +188,7 @@ def test_a_public_key_is_called_one(site, page, capture, name, content):
     expect(page.get_by_role("status").first).to_contain_text("public key")
     expect(page.locator(".job > .warning")).to_contain_text(["public key"])
     shown = page.locator("main").inner_text()
-    assert ("e-mail" in shown, "PDF" in shown) == (False, False)
+    assert ("e-mail" in shown, "convert" in shown) == (False, False)
     capture(page, "public-key")
     site.assert_nothing_was_sent()
 

@@ -61,6 +61,7 @@ REPORTS = {
     "/dashboard": ["", "by=user", "by=tenant"],
     "/dashboard/money": [""],
     "/dashboard/jobs": ["", "q=.pdf", "state=unresolved", "sent=yes", "tenant=globex"],
+    "/dashboard/jobs/kept": [""],
     "/dashboard/upload": [""],
     "/dashboard/overview": ["", "by=user", "by=token", "tenant=globex", "csv=user"],
     "/dashboard/budgets": [""],
