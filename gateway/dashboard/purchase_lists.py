@@ -24,7 +24,7 @@ MAX_READING_S: Final = 1.0
 MAX_REMEMBERED_FILES: Final = 20_000
 _RESTRICTED: Final[Mapping[Restriction, str]] = {
     Restriction.TAG: "A document with this file has the tag local-only.",
-    Restriction.CHOICE: "Local mode was also chosen for this file. Only its own page can buy it.",
+    Restriction.CHOICE: "Local mode was also chosen for this file. To buy it anyway, open its job.",
 }
 _LOCAL_FILE: Final = "It is no document, or LlamaParse cannot read it whole."
 _UNREADABLE: Final = "No parser can read this file."

@@ -14,6 +14,7 @@ from tests.integration.local_mode.installation import CREDITS, running_installat
 from tests.support.browser_cases import NARROW, WIDE
 from tests.support.gateway_harness import stop_endpoint
 from tests.support.samples.non_documents import unknown_types
+from tests.support.worker import working
 
 BUY = "Parse with LlamaParse"
 KEY_BYTES = Random(1).randbytes(400)
@@ -211,18 +212,19 @@ def test_a_file_that_is_withheld_has_one_reason_and_one_piece_of_advice(site, pa
     capture(page, "withheld", whole=False)
 
 
-@pytest.mark.parametrize(("limit", "value"), [("in_flight", 1), ("hourly", "1/3600")])
+@pytest.mark.parametrize(("limit", "value"), [("in_flight", 1), ("hourly", "1/3600")], ids=["at once", "hourly"])
 def test_a_limit_on_all_calls_shows_the_jobs_that_wait_for_it(site, page, capture, limit, value):
     site.http.put("/v1/limits", json={limit: value}).raise_for_status()
     site.world.faults(job_stuck=1)
-    for name in ("a.pdf", "b.pdf", "c.pdf"):
-        write(name)
-        site.post(name)
-    site.world.drain()
-    waiting = [job["cause"] for job in site.http.get("/v1/limits").json()["waiting"]].count(limit)
+    with working(site.world) as worker:
+        for name in ("a.pdf", "b.pdf", "c.pdf"):
+            write(name)
+            site.post(name)
+            worker.drain()
+        waiting = [job["cause"] for job in site.http.get("/v1/limits").json()["waiting"]].count(limit)
 
-    page.goto("/dashboard/service")
+        page.goto("/dashboard/service")
 
-    assert waiting > 0
+    assert waiting >= 2
     expect(page.locator(f"#limit-{limit} [data-label=Waiting]")).to_have_text(str(waiting))
     capture(page, "limit")

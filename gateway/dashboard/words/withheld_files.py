@@ -15,4 +15,4 @@ def describe_withheld(text: str, filename: str) -> str:
         return text.partition(_COMMAND_ADVICE)[0]
     # A key has a warning of its own.
     what = "JSON" if has_json_name(filename) else "plain text under a name that is not a document's"
-    return f"The file is parsed locally and is not uploaded, because it is {what}. Such files often hold secrets."
+    return f"The file is parsed locally and is not uploaded, because it is {what}."

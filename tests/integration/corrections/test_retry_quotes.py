@@ -104,8 +104,8 @@ def test_neither_a_deleted_duplicate_nor_another_tenants_lowers_the_quote(site):
     job = cancelled(site, "a.pdf", content)
     duplicate = site.world.run_until(submit(site, "a.pdf", content))
     site.http.delete(f"/v1/documents/{duplicate.job_id}").raise_for_status()
-    other = site.gateway.client(TokenScope.SUBMIT, "other")
-    foreign = other.post("/v1/documents", files={"file": ("a.pdf", content)}, data={"tier": "cost_effective"})
+    other = {"Authorization": f"Bearer {site.gateway.token(TokenScope.SUBMIT, 'other')}"}
+    foreign = site.http.post("/v1/documents", files={"file": ("a.pdf", content)}, headers=other)
     assert site.world.run_until(get_job(uuid_of(foreign.json()["job_id"]))).paid_pages == 3
 
     assert quote(site, job).json()["credits"] == 9
