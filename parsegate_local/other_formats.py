@@ -1,6 +1,6 @@
 """Chooses the reader for a file that is neither a PDF nor an image."""
 
-from typing import BinaryIO
+from typing import BinaryIO, Literal
 
 from domain.errors import DocumentRefused
 from domain.job.document_extensions import UNPACK_ARCHIVE, has_archive_extension, has_office_extension
@@ -10,10 +10,12 @@ from parsegate_local.caveats import Caveat, collect_caveats, note_caveat
 from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import FileKind
 from parsegate_local.file_types.non_documents import has_private_key
+from parsegate_local.file_types.outlook_items import is_outlook_item
 from parsegate_local.file_types.public_keys import detect_public_key
-from parsegate_local.file_types.text_kind import text_kind
+from parsegate_local.file_types.text_kind import TextKind, text_kind
 from parsegate_local.office.reader import PageSelector, read_office
 from parsegate_local.office.sheets.xml_workbook import read_xml_workbook
+from parsegate_local.outlook.reader import read_outlook_item
 from parsegate_local.text.encoding import assume_encoding
 from parsegate_local.text.mail import read_mail
 from parsegate_local.text.reader import read_csv, read_html, read_markdown, read_text
@@ -42,6 +44,17 @@ def _note_undecoded_source(content: BinaryIO) -> None:
     )
 
 
+def _choose_format(content: BinaryIO, filename: str, kind: FileKind) -> TextKind | Literal["outlook"]:
+    """Return the format to read a file as. Note a caveat if that leaves its content encoded."""
+    if is_outlook_item(content, filename):
+        return "outlook"
+    detected = text_kind(content, filename, kind)
+    if detected == "mail" or not detect_encoded_text(content, filename):
+        return detected
+    _note_undecoded_source(content)
+    return "text" if detected == "unknown" else detected  # A print job begins with control characters.
+
+
 def _read_office_file(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
     # It is tried under any name, because an e-book or an OpenDocument file is a ZIP archive too.
     try:
@@ -55,14 +68,11 @@ def _read_office_file(content: BinaryIO, filename: str, kind: FileKind, select_p
 def _read(
     content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector, charset: str | None
 ) -> list[ParsedPage]:
-    detected = text_kind(content, filename, kind)
-    if detected != "mail" and detect_encoded_text(content, filename):
-        _note_undecoded_source(content)
-        if detected == "unknown":  # A print job begins with control characters.
-            detected = "text"
-    match detected:
+    match _choose_format(content, filename, kind):
         case "mail":
             pages = read_mail(content, filename)
+        case "outlook":
+            pages = read_outlook_item(content)
         case "xml_workbook":
             pages = read_xml_workbook(content)
         case "docx" | "xlsx" | "pptx" | "old_office" | "unknown":

@@ -10,6 +10,7 @@ from typing import BinaryIO, Final
 
 from domain.job.document_extensions import has_document_extension
 from parsegate_local.file_types.file_kind import HEAD_BYTES, file_kind, file_size, file_suffix, may_be_text
+from parsegate_local.file_types.outlook_items import is_outlook_item
 from parsegate_local.file_types.text_kind import WORD_AND_EXCEL_SUFFIXES, is_mail_source, is_postscript
 
 SAMPLE_BLOCKS: Final = 128
@@ -21,7 +22,7 @@ MAX_SMALL_LETTERS_PER_CAPITAL: Final = 3
 """Base64 has about as many capitals as small letters. A list of long paths or identifiers has far fewer."""
 
 _MAIL_DOCUMENT_SUFFIXES: Final = frozenset({".eml", ".msg"})
-"""Files are uploaded under these names, although the provider lists neither."""
+"""With the mode real, files are uploaded under these names, although the provider lists neither."""
 _OFFICE_XML: Final = re.compile(rb"<office:document\s|<\?mso-application\s")
 """A document that is one XML file. Its pictures are in Base64."""
 _LINE: Final = rb"[A-Za-z0-9+/]{40,}+"
@@ -35,14 +36,15 @@ _SIGNS_OF_BASE64: Final = (re.compile(rb"[G-Z]"), re.compile(rb"[g-z]"), re.comp
 def detect_encoded_text(content: BinaryIO, filename: str) -> bool:
     """Whether a file is mail, MHTML, PostScript or over half Base64, under a name that the provider does not read.
 
-    Mail and MHTML also count under the name of a Word or Excel file. Of a real one, only the first bytes are read.
+    Outlook's files count as mail. Mail and MHTML also count under the name of a Word or Excel file. Of a real one,
+    only a few bytes are read.
     """
     if not _may_name_encoded_text(filename):
         return False
     content.seek(0)
     head = content.read(HEAD_BYTES)
     if not may_be_text(head):
-        return False
+        return is_outlook_item(content, filename)
     # Mail and PostScript may have binary parts, with which their kind is unknown.
     kind = file_kind(content, filename)
     if kind not in {"text", "unknown"}:

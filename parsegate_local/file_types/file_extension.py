@@ -33,6 +33,7 @@ _OLE_STREAMS: Final[Mapping[str, str]] = {
     "Workbook": "xls",
     "Book": "xls",
     "VisioDocument": "vsd",
+    "__properties_version1.0": "msg",
 }
 _ARCHIVE_PARTS: Final[Mapping[str, str]] = {
     "xl/workbook.bin": "xlsb",

@@ -53,7 +53,6 @@ _READ_ERRORS: Final = (ConvertError, ExpatError, LookupError, StopIteration, Val
 """Raised for missing or malformed parts."""
 _MAIN_PARTS: Final = {"docx": "word/document.xml", "xlsx": "xl/workbook.xml", "pptx": "ppt/presentation.xml"}
 _ENCRYPTED_STREAM: Final = "EncryptedPackage".encode("utf-16-le")
-_OUTLOOK_STREAM: Final = "__substg1.0_".encode("utf-16-le")
 _MANIFEST: Final = "META-INF/manifest.xml"
 _PACKAGE_MARKERS: Final = frozenset({"_rels/.rels", "mimetype", "content.xml", "META-INF/container.xml"})
 
@@ -185,11 +184,6 @@ def _select[Item](items: Sequence[Item], select_pages: PageSelector) -> dict[int
 
 
 def _unknown_container_error(data: bytes) -> DocumentRefused:
-    if _OUTLOOK_STREAM in data:
-        return DocumentRefused(
-            "The local parser does not support Outlook messages (.msg). Save the e-mail as .eml or PDF.",
-            reason=_UNSUPPORTED,
-        )
     if _ENCRYPTED_STREAM in data:
         return _encrypted_error()
     return _unsupported_error() if _is_intact_compound_file(data) else broken_archive_error()

@@ -20,6 +20,7 @@ from parsegate_local.writing.plain_text import text_page
 
 _NATIVE_HTML: Final = 3
 """The value of `Tag.NATIVE_BODY` if the other bodies were made from the HTML."""
+_UTF8_CODE_PAGE: Final = 65001
 
 
 def read_body(item: Properties) -> ParsedPage:
@@ -31,18 +32,20 @@ def read_body(item: Properties) -> ParsedPage:
         body = read()
         if body.text.strip():
             return body
-    return text_page(1, clean(item.text(Tag.TEXT_BODY, _internet_charset(item)) or item.text(Tag.REPORT_TEXT)))
+    return _plain_text(item)
+
+
+def _plain_text(item: Properties) -> ParsedPage:
+    # Outlook converts this body to the computer's code page, but other programs leave one in UTF-8 as it came.
+    stated = "utf-8" if item.number(Tag.INTERNET_CODE_PAGE) == _UTF8_CODE_PAGE else None
+    return text_page(1, clean(item.text(Tag.TEXT_BODY, stated) or item.text(Tag.REPORT_TEXT)))
 
 
 def _html(item: Properties) -> ParsedPage:
-    charset = _internet_charset(item)
+    charset = charset_of(item.number(Tag.INTERNET_CODE_PAGE))
     raw = item.binary(Tag.HTML_BODY).rstrip(b"\0")
     markup = decode_text(raw, charset, declared_encoding(raw)) if raw else item.text(Tag.HTML_BODY, charset)
     return html_page(markup, is_mail=True)
-
-
-def _internet_charset(item: Properties) -> str | None:
-    return charset_of(item.number(Tag.INTERNET_CODE_PAGE))
 
 
 def _decompress(stored: bytes) -> bytes:

@@ -10,6 +10,7 @@ import pytest
 from domain.settings import Settings
 from parsegate.cli.parse.inputs import finder
 from tests.integration.folders.history import start_spending
+from tests.support.samples import outlook
 from tests.support.samples.encoded_text import BASE64, mail, mailbox, priced_as_ordinary_text, wiki_export
 from tests.support.samples.large_text import beyond_text_limit
 
@@ -146,3 +147,17 @@ def test_an_earlier_document_id_does_not_buy_the_rest_of_its_source(site):
         assert "truncated" in site.run("parse", "in", "-o", "old", "--document-id", "mail").output
     outcome = site.run("parse", "in", "-o", "new", "--document-id", "mail")
     assert (outcome.status, outcome.cost) == (1, 0)
+
+
+@pytest.mark.parametrize("flags", [[], ["--routing", "auto"], ["--mode", "local"]], ids=str)
+def test_outlook_messages_are_read_for_free_and_tried_once(site, tmp_path, flags):
+    Path("in/b.msg").write_bytes(outlook.msg({outlook.HTML: f"<h1>{tmp_path.name}</h1>"}))
+    Path("in/c").write_bytes(outlook.msg({outlook.RTF: outlook.rtf(rf"{{\rtf1\fromtext {tmp_path.name}}}")}))
+    Path("in/d.msg").write_bytes(outlook.msg({outlook.CLASS: "IPM.Note.SMIME", outlook.SUBJECT: tmp_path.name}))
+    run_for_free(site, "parse", "in", "-o", "out", *flags, status=1)
+    jobs = len(site.jobs())
+    run_for_free(site, "parse", "in", "-o", "out", *flags, status=1)
+
+    assert len(site.jobs()) == jobs
+    assert Path("out/b.md").read_text().strip().endswith(f"# {tmp_path.name}")
+    assert Path("out/c.md").read_text().strip().endswith(tmp_path.name)

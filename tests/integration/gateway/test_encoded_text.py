@@ -13,6 +13,7 @@ from models.tables import Attempt, Job
 from tests.support.gateway_harness import uuid_of
 from tests.support.ocr import inline, ocr_site, pages_of
 from tests.support.page_ranges import billed, budget_only_today, daily_budget, result, retry, run, select, submit
+from tests.support.samples import outlook
 from tests.support.samples.encoded_text import (
     BASE64,
     MEMO,
@@ -32,6 +33,7 @@ from tests.support.system.raw_server import RawServer, answering, reply
 FILES = {
     "a.eml": mail(),
     "a.mbox": mailbox(),
+    "a.msg": outlook.msg({outlook.TEXT: WORDS}),
     "a.mht": saved_page(),
     "a.ps": POSTSCRIPT,
     "a.ipynb": notebook(),
@@ -210,3 +212,11 @@ def test_a_retry_of_an_earlier_redo_does_not_upload_it(site):
     cancelled = world.cancel(get_job(create_redo(local, initiator="test", now=world.now(), due_at=world.now())))
     assert run(site, retry(site, cancelled.job_id))["state"] == "completed"
     assert uploads() == 0
+
+
+@pytest.mark.parametrize("name", [None, "a.msg"])
+def test_ocr_reads_an_outlook_message_without_an_upload(simulator, tmp_path, name):
+    with ocr_site(simulator, tmp_path) as site:
+        [page] = pages_of(site.ocr(inline(FILES["a.msg"], "application/vnd.ms-outlook") | {"document_name": name}))
+        assert page["markdown"].endswith(WORDS)
+        assert uploads() == 0
