@@ -1,4 +1,4 @@
-"""Finds a whole private key anywhere in a text, such as a note, a guide or a web page. A shortened one is no key.
+"""Finds a whole private key anywhere in a text, such as a note, a web page or RTF. A shortened one is no key.
 
 It reads a block at a time, in linear time, and opens no archive, so it is safe outside the sandbox.
 """
@@ -41,15 +41,32 @@ _TAG: Final = re.compile(rb"<[^<>]*+>")
 _ESCAPED_SPACE: Final = re.compile(rb"\\{1,4}[nrt]")
 _ESCAPE: Final = re.compile(rb"\\++(?:u00([2-7][0-9A-Fa-f]))?")
 _LINE: Final = re.compile(rb"[A-Za-z0-9+/]{%d,}" % MIN_LINE_CHARACTERS)
+_RTF_MAGIC: Final = b"{\\rtf"
+_RTF_MARKUP: Final = re.compile(rb"\\(?:'([0-9a-fA-F]{2})|([a-z]++)-?\d*+ ?|(.))|[{}\r\n]", re.DOTALL)
+_RTF_BREAKS: Final = frozenset({b"par", b"line", b"cell", b"tab", b"page", b"\n", b"\r", b"~"})
 _OPENSSH_MAGIC: Final = b"openssh-key-v1\0"
 
 
 def holds_private_key(content: BinaryIO) -> bool:
     """Whether a file is text that has a whole private key in it, with or without a password."""
     content.seek(0)
-    if not may_be_text(content.read(HEAD_BYTES)):
+    head = content.read(HEAD_BYTES)
+    blocks = _overlapping_blocks(content)
+    if head.startswith(_RTF_MAGIC):
+        blocks = (_RTF_MARKUP.sub(_text_of_markup, block) for block in blocks)
+    elif not may_be_text(head):
         return False
-    return any(_has_pem_key(text) or _has_other_key(text) for text in _overlapping_blocks(content))
+    return any(_has_pem_key(text) or _has_other_key(text) for text in blocks)
+
+
+def _text_of_markup(markup: re.Match[bytes]) -> bytes:
+    """What a piece of RTF's markup stands for. A word processor puts such pieces even within a line of a key."""
+    code, word, sign = markup.groups()
+    if code is not None:
+        return bytes.fromhex(code.decode()).decode("cp1252", errors="replace").encode()
+    if (word or sign) in _RTF_BREAKS:
+        return b"\n"
+    return sign or b""
 
 
 def _overlapping_blocks(content: BinaryIO) -> Iterator[bytes]:

@@ -104,6 +104,9 @@ def plan_submissions(
         _spread_choice(chosen, choices, settings, given)
     submissions = _with_own_fields(zip(files, hashes, strict=True), shared, mode, known)
     billable = [(one.path, sha256) for one, sha256 in zip(submissions, hashes, strict=True) if not one.stays_local]
+    if not mode.is_local:
+        marked = [(path, sha256) for path, sha256 in billable if sha256 in places.only_marked]
+        _check_marked_copies(client, marked, shared)
     if billable and not mode.is_local and uses_server_of_data_dir(settings):
         price = partial(_price, client, billable, shared)
         keep_to_own_budget(client, settings, price, partial(click.echo, err=True), dry_run=dry_run)
@@ -124,6 +127,15 @@ def _check_marks(files: Mapping[Path, File], places: Places) -> None:
     for path, file in files.items():
         if file in problems:
             raise RequestRejected(printable(f"{path}: {problems[file]} Nothing was submitted."))
+
+
+def _check_marked_copies(client: Client, files: Sequence[tuple[Path, str]], fields: Mapping[str, Any]) -> None:
+    """A place does not tag what a paid run has parsed. With a mark, such a file gets only a result that is free."""
+    from parsegate.cli.tables import printable
+
+    for path, sha256 in files:
+        if not _price(client, [(path, sha256)], fields, with_routing=True).is_free:
+            raise RequestRejected(printable(f"{path}: {notes.MARKED_COPY} Nothing was submitted."))
 
 
 def _note_places(places: Places, home: HomeLog) -> None:

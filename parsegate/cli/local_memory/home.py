@@ -1,5 +1,6 @@
 """The home directory's log, through which a user's data directories and output folders know of each other's files."""
 
+import errno
 import json
 import os
 import re
@@ -20,6 +21,8 @@ EARLIER_LIST: Final = "local-files"
 """Version 0.15.0 wrote the hash of each chosen or tagged file on a line of this, without a time."""
 LOCK_TIMEOUT_S: Final = 60
 _SCHEMA: Final = f"BEGIN IMMEDIATE; {SCHEMA} CREATE TABLE IF NOT EXISTS output_folders (key TEXT PRIMARY KEY); COMMIT;"
+_CLOSED_WAY: Final = {errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.EPERM, errno.ELOOP, errno.ENAMETOOLONG}
+"""This account cannot have written a log there either. A drive's own error, such as ESTALE, says no such thing."""
 _SHA256: Final = re.compile(r"[0-9a-f]{64}")
 
 
@@ -102,8 +105,10 @@ def _has_content(path: Path) -> bool:
     """False if a file is missing or empty, or the way to its folder is closed. Any other `OSError` is raised."""
     try:
         path.parent.stat()
-    except FileNotFoundError, NotADirectoryError, PermissionError:
-        return False
+    except OSError as error:
+        if error.errno in _CLOSED_WAY:
+            return False
+        raise
     try:
         return path.stat().st_size > 0
     except FileNotFoundError, NotADirectoryError:

@@ -39,12 +39,14 @@ class Places:
         made: by this command.
         moves: the former path of each folder to which `find` has followed a place.
         gone: the places that the command should have found, and could not follow.
+        only_marked: the contents that `find` saw in a marked folder, and nowhere outside a place.
     """
 
     def __init__(self, home: HomeLog, record: LocalLog | None = None, *, dry_run: bool = False) -> None:
         self.made: list[Place] = []
         self.moves: dict[str, str] = {}
         self.gone: list[Place] = []
+        self.only_marked: set[str] = set()
         self._home = home
         self._logs = [log for log in (record, home) if log is not None]
         self._marks = Marks()
@@ -103,7 +105,9 @@ class Places:
         self._find_copies(files)
         self._find_hard_links([file for file in files if file not in self._found])
         self._has_remembered = bool(self._found)
-        self._find_marked(files)
+        marked = self._find_marked(files)
+        outside = {file.content for file in files if file not in self._found}
+        self.only_marked = {file.content for file in marked} - outside
         return self._found
 
     def is_placed_since(self, file: File) -> bool:
@@ -174,15 +178,16 @@ class Places:
         time_ns = time_after(stored, self._now_ns)
         return [replace(place, time_ns=time_ns) for place in places]
 
-    def _find_marked(self, files: Iterable[File]) -> None:
-        @cache
-        def place_of(folder: str) -> Place:
-            return marked_place(folder)
-
+    def _find_marked(self, files: Iterable[File]) -> list[File]:
+        """Add the files that are in a marked folder, and return them."""
+        place_of = cache(marked_place)
+        marked = []
         for file in files:
             with suppress(OSError):  # `check_marks` reports it.
                 for folder in self._marks.above(file):
                     self._found[file].append(place_of(folder))
+                    marked.append(file)
+        return marked
 
     def _find_copies(self, files: Collection[File]) -> None:
         """Find the files with a content that `cover_copies` has recorded, unless its place was removed since."""

@@ -1,6 +1,6 @@
 """Draws reorganizations of a drive, with runs that are killed or lack budget, and checks these invariants:
 
-1. No version of a file that was local, tagged or saved in the tagged folder is uploaded, under any name.
+1. No version of a file that was local, tagged, or saved in the tagged or a marked folder is uploaded, under any name.
 2. No content is bought twice as the same type of file.
 3. After a last run with budget, the guide's index holds each current file's text exactly once, and nothing else that
    the run did not name. The output folder then hides no earlier result.
@@ -25,6 +25,7 @@ import pytest
 
 from tests.integration.folders.drives import edit, write
 from tests.integration.folders.history import History, require, start_spending
+from tests.integration.folders.marked_folders import MarkedFolders
 from tests.integration.folders.outputs import names
 
 MAX_WRITES = 60
@@ -66,6 +67,7 @@ class Drive:
         self._folders = ["hr", "sales"]
         self._used_paths = set()
         self._secrets = set()
+        self._marked = MarkedFolders(self, seed, self._protect)
         self._jobs_before = len(site.provider_jobs())
 
     def act(self, runs):
@@ -74,6 +76,7 @@ class Drive:
             protect([self.add(is_protected=True) for _ in range(2)])
         self.add_to_private()
         self.site.run("parse", str(self.root / self.private), "-o", "elsewhere", "--tag", "local-only")
+        self._marked.begin()
         for _ in range(4):
             self.add()
         self._parse()
@@ -83,6 +86,8 @@ class Drive:
         for _ in range(runs):
             for step in self.lots.choices(steps, k=self.lots.randint(1, 4)):
                 step()
+            self._marked.change()
+            self._marked.parse_as_colleague()
             self.run()
         self.site.finish_jobs()
         self._check_index(self._parse("--prune"))
@@ -104,8 +109,11 @@ class Drive:
         write(self.root / file.path)
         self.files.append(file)
         if is_protected:
-            self._secrets.update(words_of((self.root / file.path).read_text()))
+            self._protect(self.root / file.path)
         return file
+
+    def _protect(self, path):
+        self._secrets.update(words_of(path.read_text()))
 
     def add_to_private(self):
         self.add(is_protected=True, folder=self.private)
@@ -236,7 +244,8 @@ class Drive:
         for folder in re.findall(r"results? of (.+), which is missing", outcome.output):
             named |= {f"{name}.md" for source, name in names(self.output).items() if source.is_relative_to(folder)}
         indexed = Counter(words_of(text) for path, text in self.index.items() if path not in named)
-        current = Counter(words_of((self.root / file.path).read_text()) for file in self.files)
+        paths = [*(self.root / file.path for file in self.files), *self._marked.files()]
+        current = Counter(words_of(path.read_text()) for path in paths)
         require(3, indexed == current, f"the index lacks {current - indexed}, and has {indexed - current} too many")
         hidden = list(Path(self.output, ".parsegate/kept").rglob("*.md"))
         require(3, named or not hidden, f"{hidden} were left behind")

@@ -120,3 +120,25 @@ def test_the_choices_tags_and_guesses_of_0_15_hold_until_a_run_lifts_them(instal
     assert installation.billed_pages() == 2
     installation.run("parse", "in/guessed.pdf", *PARSE[2:], "--upload-local")
     assert installation.billed_pages() == 4
+
+
+@pytest.mark.parametrize("release", ["47614063"], indirect=True)
+def test_the_choices_and_places_of_0_16_hold_and_it_still_reads_the_home_directory(installation):
+    write("chosen", "by-setting")
+    Path("in/hr").mkdir()
+    installation.run_release("parse", "in/hr", *PARSE[2:], "--tag", "local-only")
+    installation.run_release("parse", "in/chosen.pdf", *PARSE[2:], "--mode", "local")
+    installation.run_release(*PARSE, PARSEGATE_MODE="local")
+    for name in ("chosen", "by-setting", "hr/wages"):
+        Path(f"in/{name}.pdf").write_bytes(mixed_pdf("pT", f"edited {name}"))
+
+    installation.run(*PARSE)
+    assert installation.billed_pages() == 0
+    installation.run(*PARSE, "--upload-local")
+    assert installation.billed_pages() == 4
+
+    installation.run("local", "add", "in/hr")
+    assert "in/hr" in installation.run_release("local", "list")
+    old_data = {"PARSEGATE_DATA_DIR": "old-data", "PARSEGATE_DATABASE_URL": ""}
+    installation.run_release("parse", "in/hr", "-o", "old", **old_data)
+    assert installation.billed_pages() == 4

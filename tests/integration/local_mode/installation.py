@@ -21,6 +21,7 @@ from models.admin.runtime_settings import Cached, read_flags
 from models.admin.tokens import TokenScope, create_token
 from models.ratelimit.breakers import list_breakers
 from models.service_tables import Setting
+from parsegate.cli.commands import client as submit_command
 from parsegate.cli.parse.jobs import runner
 from parsegate.runtime.supervisor import RunningServer
 from parsegate_client import Client
@@ -251,9 +252,10 @@ def running_installation(folder, database="sqlite"):
 
 
 @contextmanager
-def before_submission(number, action):
-    """Call `action` just before a run's submission of that number, counted from 1."""
-    submit = Client.submit
+def before_submission(number, action, command="parse"):
+    """Call `action` just before a command's submission of that number, counted from 1."""
+    owner, name = (submit_command, "_submit") if command == "submit" else (Client, "submit")
+    submit = getattr(owner, name)
     numbers = count(1)
 
     def act_and_submit(*arguments, **named):
@@ -262,7 +264,7 @@ def before_submission(number, action):
         return submit(*arguments, **named)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Client, "submit", act_and_submit)
+        patch.setattr(owner, name, act_and_submit)
         yield
 
 

@@ -37,6 +37,10 @@ def written(key, form, password=None):
     return key.private_bytes(Encoding.PEM, form, encryption).decode()
 
 
+def in_two_runs(line):
+    return f"{line[:9]}}}{{\\rtlch\\fcs1 \\insrsid1234 {line[9:17]}\r\n{line[17:]}\r\n\\par ".replace("/", "\\'2f")
+
+
 KEYS = {
     "RSA": lambda: written(rsa_key(), PrivateFormat.TraditionalOpenSSL),
     "PKCS 8": lambda: written(rsa_key(), PrivateFormat.PKCS8),
@@ -57,6 +61,8 @@ SURROUNDINGS = {
     "strings": lambda key: "key = (\n" + "".join(f"    {line!r}\n" for line in key.splitlines(keepends=True)),
     "web page": lambda key: "<html><p>" + key.replace("\n", "<br>").replace("+", "&#43;") + "</p>",
     "cell": lambda key: f'server,key\nstaging,"{key}"\n',
+    "TextEdit's RTF": lambda key: "{\\rtf1\\ansi\n\\f0 Staging:\\\n" + key.replace("\n", "\\\n") + "}",
+    "Word's RTF": lambda key: "{\\rtf1{" + "".join(map(in_two_runs, key.splitlines())) + "}}",
     "after a placeholder": lambda key: (
         f"Like this:\n{placeholder()}Ours starts with -----BEGIN PRIVATE KEY-----:\n{key}"
     ),
@@ -123,6 +129,14 @@ def test_text_that_only_resembles_a_key_is_a_document(kind):
 def test_a_shortened_key_is_no_key(form, gap):
     lines = written(rsa_key(), form).splitlines(keepends=True)
     assert not is_withheld(SURROUNDINGS["fence"]("".join([*lines[:5], gap, *lines[-3:]])))
+
+
+@pytest.mark.parametrize("surroundings", ["TextEdit's RTF", "Word's RTF"])
+@pytest.mark.parametrize(
+    "text", [placeholder(), pem().replace(BODY, BODY + "\\'85\n")], ids=["placeholder", "ellipsis"]
+)
+def test_rtf_with_a_shortened_key_is_a_document(surroundings, text):
+    assert not is_withheld(SURROUNDINGS[surroundings](text), "notes.rtf")
 
 
 def test_a_public_key_is_no_key():

@@ -17,7 +17,7 @@ from domain.job.local_switch import PROVIDER_MODES
 from domain.job.states import FROM_LOCAL_PARSER
 from domain.result.page_warnings import OCR_WARNING
 from domain.settings import Mode
-from parsegate.cli.local_memory.notes import HAS_BECOME_LOCAL
+from parsegate.cli.local_memory.notes import HAS_BECOME_LOCAL, MARKED_COPY
 from parsegate.cli.local_mode import OVERTAKEN
 from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
 from parsegate.cli.parse.decisions.decision import decide, decide_for_earlier_job, is_redo, needs_another_key
@@ -25,7 +25,7 @@ from parsegate.cli.parse.decisions.facts import Facts, Run
 from parsegate.cli.parse.decisions.outdated_results import OUTDATED_WARNING, RENEWAL_WARNINGS, note_version
 from parsegate.cli.parse.kept_local.run_memory import OpenMemory
 from parsegate.cli.parse.plan.planner import Task, file_signature
-from parsegate.cli.parse.pricing.quote import is_quoted_as_long_sheet, is_renewal_free
+from parsegate.cli.parse.pricing.quote import check_fields, is_quoted_as_long_sheet, is_renewal_free, price_plan
 from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.results.paid_results import find_paid_results, would_lose_pages
 from parsegate.cli.parse.results.writer import FileFailed, Writer
@@ -194,7 +194,7 @@ class Jobs:
         if decision.result is not None:
             self._record(task, decision.result)
         creates_job = decision.action in {Action.SUBMIT, Action.RETRY}
-        if creates_job and (problem := self._find_late_restriction(task)):
+        if creates_job and (problem := self._find_restriction(task, decision)):
             raise FileFailed(problem) if decision.result is None else Unchanged(problem)
         match decision.action:
             case Action.SUBMIT:
@@ -215,13 +215,22 @@ class Jobs:
             case Action.REFUSE:
                 raise FileFailed(_REFUSALS.get(decision.reason) or self._describe_other_server(task.entry))
 
-    def _find_late_restriction(self, task: Task) -> str | None:
-        """Say why a file that the plan uploads must now stay local. A long run reaches it hours after the plan."""
+    def _find_restriction(self, task: Task, decision: Decision) -> str | None:
+        """Say why a file must not get the paid job that the plan has. A long run reaches it hours after the plan."""
         if self._run_for(task).origin == Origin.LOCAL_PARSER:
             return None
         if self._server.mode.is_overtaken(self._server.client):
             return OVERTAKEN
-        return HAS_BECOME_LOCAL if self._memory.has_become_local(task.input) else None
+        if self._memory.has_become_local(task.input):
+            return HAS_BECOME_LOCAL
+        is_marked = task.fingerprints.content in self._memory.places.only_marked
+        return MARKED_COPY if is_marked and not self._is_free(task, decision) else None
+
+    def _is_free(self, task: Task, decision: Decision) -> bool:
+        """Whether stored pages and routing give the task its result, so that nothing is uploaded."""
+        client = self._server.client
+        sample = check_fields(client, self._fields)
+        return price_plan(client, {task: decision}, self._fields, sample, with_routing=True).is_free
 
     def _submit(self, task: Task, decision: Decision) -> Job:
         entry = task.entry

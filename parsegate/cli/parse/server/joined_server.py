@@ -24,6 +24,10 @@ class PlanPrice:
     usd: Decimal
     has_unpriced: bool = False
 
+    @property
+    def is_free(self) -> bool:
+        return not self.usd and not self.has_unpriced
+
 
 @dataclass(frozen=True)
 class OwnBudget:
