@@ -8,6 +8,8 @@ import falcon
 import falcon.asgi
 
 from gateway.dashboard.return_paths import (
+    HOME,
+    LOGIN_PATH,
     LOGOUT_PATH,
     is_upload,
     page_at,
@@ -15,7 +17,6 @@ from gateway.dashboard.return_paths import (
     safe_next_path,
     without_parameter,
 )
-from gateway.dashboard.session import HOME, LOGIN_PATH
 from gateway.http.middleware import header_text
 from gateway.http.urls import url
 

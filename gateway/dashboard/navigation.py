@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from gateway.dashboard.session import HOME
+from gateway.dashboard.return_paths import HOME
 
 
 @dataclass(frozen=True)

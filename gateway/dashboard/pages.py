@@ -29,18 +29,9 @@ from gateway.dashboard.money import BUDGETS_PATH
 from gateway.dashboard.money_pages import BudgetsPage
 from gateway.dashboard.overview import OverviewPage
 from gateway.dashboard.purchase_lists import PurchaseLists
-from gateway.dashboard.return_paths import safe_next_path
+from gateway.dashboard.return_paths import HOME, LOGIN_PATH, safe_next_path
 from gateway.dashboard.service_pages import DeadLettersPage, ServicePage, WebhooksPage
-from gateway.dashboard.session import (
-    HOME,
-    LOGIN_PATH,
-    SESSION_LIFETIME,
-    FailedLogins,
-    LoginSession,
-    Sessions,
-    current_session,
-    read_form,
-)
+from gateway.dashboard.session import SESSION_LIFETIME, FailedLogins, LoginSession, Sessions, current_session, read_form
 from gateway.dashboard.static import StaticFile
 from gateway.dependencies import Dependencies
 from gateway.http.auth import MAX_TOKEN_LENGTH

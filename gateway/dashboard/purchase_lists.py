@@ -22,6 +22,9 @@ from models.tables import Job
 MAX_READING_S: Final = 1.0
 """How long one list may read files. A file that is left counts as for sale until a later poll has read it."""
 MAX_REMEMBERED_FILES: Final = 20_000
+LONG_LIST: Final = 50
+LONG_LIST_KEPT_S: Final = 30.0
+"""Checking 500 documents takes 0.2 s, so a long list is reused while its length stays. The review checks it again."""
 _RESTRICTED: Final[Mapping[Restriction, str]] = {
     Restriction.TAG: "A document with this file has the tag local-only.",
     Restriction.CHOICE: "Local mode was also chosen for this file. To buy it anyway, open its job.",
@@ -49,20 +52,28 @@ class PurchaseList:
         return [job for job in self.jobs if job.job_id not in self.obstacles][:MAX_JOBS]
 
 
+@dataclass(frozen=True)
+class _KeptList:
+    listed: PurchaseList
+    length: int
+    expires_at: float
+
+
 class PurchaseLists:
     """Reads the lists, and blocks. They are polled, so it remembers what it has read in each job's file."""
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._dependencies = dependencies
         self._is_local_file: dict[UUID, bool] = {}
+        self._long_lists: dict[tuple[str, Reach], _KeptList] = {}
 
     def taken(self, reach: Reach, now: datetime) -> PurchaseList:
         """The documents that a switch of mode left without a paid result."""
-        return self._read(partial(list_unbought, reach, now), partial(count_unbought, reach, now))
+        return self._get(("taken", reach), partial(list_unbought, reach, now), count_unbought(reach, now))
 
     def fallbacks(self, reach: Reach, now: datetime) -> PurchaseList:
         """The documents with a recent fallback result."""
-        return self._read(partial(list_fallbacks, reach, now), partial(count_fallbacks, reach, now))
+        return self._get(("fallbacks", reach), partial(list_fallbacks, reach, now), count_fallbacks(reach, now))
 
     def find_obstacles(self, jobs: Sequence[Job]) -> dict[UUID, str]:
         """Say why a review would skip each job, unless it would not."""
@@ -78,7 +89,21 @@ class PurchaseLists:
                 obstacles[job.job_id] = _RESTRICTED[restrictions[job.job_id]]
         return obstacles
 
-    def _read(self, list_newest: Callable[[int], Sequence[Job]], count_all: Callable[[], int]) -> PurchaseList:
+    def _get(self, key: tuple[str, Reach], list_newest: Callable[[int], Sequence[Job]], length: int) -> PurchaseList:
+        if not length:
+            return PurchaseList([], {}, 0)
+        if length < LONG_LIST:
+            return self._read(list_newest, length)
+        now = self._dependencies.monotonic()
+        # Replaced and never changed, because other threads read it.
+        current = {name: kept for name, kept in self._long_lists.items() if kept.expires_at > now}
+        if key in current and current[key].length == length:
+            return current[key].listed
+        listed = self._read(list_newest, length)
+        self._long_lists = current | {key: _KeptList(listed, length, now + LONG_LIST_KEPT_S)}
+        return listed
+
+    def _read(self, list_newest: Callable[[int], Sequence[Job]], length: int) -> PurchaseList:
         limit = MAX_JOBS
         while True:
             jobs = list_newest(limit)
@@ -86,7 +111,7 @@ class PurchaseLists:
             if len(jobs) < limit:
                 return PurchaseList(jobs, obstacles, len(jobs) - len(obstacles))
             if len(obstacles) < len(jobs):
-                return PurchaseList(jobs, obstacles, count_all() - len(obstacles))
+                return PurchaseList(jobs, obstacles, length - len(obstacles))
             limit *= 2  # Those that stay local must not hide the older ones.
 
     def _has_local_file(self, job: Job, reading_ends: float) -> bool:

@@ -6,13 +6,13 @@ from urllib.parse import parse_qsl, urlencode
 
 import falcon.asgi
 
-from gateway.dashboard.session import HOME, LOGIN_PATH
-from gateway.http.bodies import media_type
 from gateway.http.middleware import header_text
 from gateway.http.urls import route_path
 
 MAX_NEXT_CHARACTERS: Final = 4000
 """A search in another script takes up to twelve characters for each letter."""
+HOME: Final = "/dashboard"
+LOGIN_PATH: Final = "/dashboard/login"
 LOGOUT_PATH: Final = "/dashboard/logout"
 _UPLOAD_PATH: Final = "/dashboard/upload"
 _NEXT: Final = re.compile(r"/dashboard(/[\w/-]*)?(\?[!-~]*)?", re.ASCII)
@@ -56,7 +56,7 @@ def page_of_form(req: falcon.asgi.Request) -> str:
 
 
 def is_upload(req: falcon.asgi.Request) -> bool:
-    return media_type(req) == "multipart/form-data"
+    return (header_text(req, "Content-Type") or "").startswith("multipart/form-data")
 
 
 def page_at(browser_url: str | None) -> str:

@@ -24,6 +24,7 @@ from domain.clock import Clock
 from domain.errors import BadSetting
 from domain.wire.sealing import seal, unseal
 from domain.wire.strict_json import check_text
+from gateway.dashboard.return_paths import HOME
 from gateway.http.bodies import media_type, read_body
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
@@ -31,8 +32,6 @@ from gateway.http.urls import public_origin, url
 from models.admin.tokens import Bearer
 
 COOKIE: Final = "parsegate_session"
-HOME: Final = "/dashboard"
-LOGIN_PATH: Final = "/dashboard/login"
 SESSION_LIFETIME: Final = timedelta(hours=12)
 MAX_CLOCK_SKEW: Final = timedelta(minutes=1)
 """A session created further in the future is rejected."""

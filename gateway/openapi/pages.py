@@ -7,7 +7,7 @@ import falcon.asgi
 
 from gateway.dashboard.frame import redirect
 from gateway.dashboard.html import render, send_html
-from gateway.dashboard.session import HOME
+from gateway.dashboard.return_paths import HOME
 from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
 from gateway.openapi.reference import reference_context

@@ -15,7 +15,8 @@ from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse
 from gateway.dashboard.form_errors import FieldChecks, only_field
 from gateway.dashboard.frame import Page, PageLoader, redirect
 from gateway.dashboard.money import Formatter, Viewer
-from gateway.dashboard.session import HOME, current_session, read_form
+from gateway.dashboard.return_paths import HOME
+from gateway.dashboard.session import current_session, read_form
 from gateway.http.auth import bearer_of
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in

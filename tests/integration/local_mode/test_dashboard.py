@@ -183,6 +183,26 @@ def test_documents_that_stay_local_do_not_hide_an_older_one_that_can_be_bought(s
     assert "1 job left without" in site.visit("").text
 
 
+def test_a_long_list_that_is_reused_follows_a_purchase_and_stays_within_its_tenant(site, monkeypatch):
+    monkeypatch.setattr(purchase_lists, "LONG_LIST", 2)
+    names = ("a.pdf", "b.pdf", "c.pdf")
+    for name in names:
+        write(name)
+    own = [site.post(name).json()["job_id"] for name in names]
+    foreign = [site.post(name, tenant="other").json()["job_id"] for name in names]
+    site.set_mode("mock")
+    site.run_one_round()
+    site.finish_jobs()
+    site.set_mode("real")
+
+    def offered(tenant):
+        return set(re.findall(r'name="job-([^"]+)"', site.visit("service", tenant).text))
+
+    assert (offered("default"), offered("other")) == (set(own), set(foreign))
+    site.send_bulk("buy", own[0])
+    assert offered("default") == set(own[1:])
+
+
 def test_the_switch_needs_no_review_if_nothing_waits(site):
     assert site.send_form("service", scope=TokenScope.ADMIN, mode="mock").status_code == 303
     assert site.http.get("/v1/mode").json()["mode"] == "mock"

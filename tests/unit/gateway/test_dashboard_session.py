@@ -12,10 +12,9 @@ import pytest
 
 from domain.wire.sealing import seal
 from gateway.dashboard.login_redirect import login_redirect
-from gateway.dashboard.return_paths import safe_next_path
+from gateway.dashboard.return_paths import HOME, safe_next_path
 from gateway.dashboard.session import (
     COOKIE,
-    HOME,
     PURPOSE,
     SESSION_LIFETIME,
     FailedLogins,
