@@ -1,5 +1,6 @@
 """The nightly recipes of docs/guides/index-a-folder.md, run as they are written."""
 
+import json
 import re
 import shutil
 import sqlite3
@@ -61,10 +62,9 @@ def run_bare(command, folder, home, settings):
 
 
 def indexed(folder):
-    """The files' sentences in the index, without the simulator's header and footer."""
+    """The text of the index's pages."""
     with closing(sqlite3.connect(folder / "index.db")) as index:
-        texts = [markdown for (markdown,) in index.execute("SELECT markdown FROM documents")]
-    return sorted(text.split("\n\n")[1] for text in texts)
+        return sorted(markdown for (markdown,) in index.execute("SELECT markdown FROM pages"))
 
 
 def test_cron_reports_only_failures_and_loses_no_change(tmp_path, simulator):
@@ -102,6 +102,27 @@ def test_the_scripts_mode_does_not_upload_a_file_that_was_kept_local(tmp_path, s
     assert run_bare(f"{keep_local} && sh nightly.sh", folder, home, settings).returncode == 0
     assert (folder / "parsed/wages.md").exists()
     assert bought_jobs(simulator) == 1
+
+
+def test_the_guides_steps_buy_a_trials_files_once_and_no_other_local_file(tmp_path, simulator):
+    home = make_home(tmp_path / "home")
+    folder = make_folder(tmp_path / "index", ["wages"])
+    (folder / "drive/manuals").mkdir()
+    (folder / "drive/manuals/pump.txt").write_text("About pumps.")
+    (folder / "drive/manuals/notes.txt").touch()
+    settings = {"LLAMA_CLOUD_BASE_URL": simulator, "LLAMA_CLOUD_API_KEY": API_KEY, "PARSEGATE_DAILY_BUDGET_USD": "5"}
+    [steps] = examples_with("bash", "-o trial --upload-local")
+    dry_run, purchase = steps.splitlines()
+
+    def bought_after(command):
+        done = run_bare(f"PATH=~/.local/bin:$PATH; {command}", folder, home, settings)
+        assert done.returncode == 0, done.stderr
+        return bought_jobs(simulator)
+
+    bought_after("parsegate parse drive/manuals -o trial --mode local && parsegate parse drive/wages.txt --mode local")
+    assert [bought_after(step) for step in ("sh nightly.sh", dry_run, purchase, "sh nightly.sh")] == [0, 0, 1, 1]
+    assert indexed(folder) == ["About pumps.", "About wages."]
+    assert json.loads((folder / "parsed/manuals/pump.json").read_text())["pages"][0]["provenance"] != "mock"
 
 
 def test_what_ci_keeps_makes_the_budget_and_the_paid_pages_last(tmp_path, simulator):
