@@ -34,6 +34,7 @@ from bench import (
     scale,
     scans,
     store,
+    urls,
     web_pages,
     webhooks,
 )
@@ -57,6 +58,7 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "store": store.run,
     "flight": flight.run,
     "folder": folder.run,
+    "urls": urls.run,
     "reports": reports.run,
     "scans": scans.run,
     "local-folder": local.run_folder,

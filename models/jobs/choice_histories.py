@@ -33,18 +33,22 @@ class History:
     Attributes:
         chosen_at: of the choices that were not ended.
         requested_at: like `chosen_at`, without the jobs that only inherit a choice, as from a switch of mode.
-        has_whole_result: a stored result has every page that was asked for, which outweighs every choice.
+        has_whole_result: a stored result has every page that was asked for. It outweighs a choice of its bytes.
+        is_url: the file is named by its URL, which may have other bytes than when it was bought.
     """
 
     chosen_at: datetime = NEVER
     requested_at: datetime = NEVER
     bought_at: datetime = NEVER
     has_whole_result: bool = False
+    is_url: bool = False
     ends: list[LocalChoiceEnd] = field(default_factory=list)
 
     @property
     def is_kept(self) -> bool:
-        return self.chosen_at > self.bought_at and not self.has_whole_result
+        if self.has_whole_result:
+            return self.is_url and self.requested_at > self.bought_at
+        return self.chosen_at > self.bought_at
 
     def has_ended(self, user_id: UUID, chosen_at: datetime) -> bool:
         """Whether a user's choice of that time was ended."""
@@ -97,7 +101,9 @@ class Histories:
                 self._add_choice(self._histories[files_by_key[choice.sha256], choice.tenant], choice)
         for job in _read_jobs(column, list(files_by_key.values())):
             if self._reach.covers(job.tenant, job.user_id):
-                self._add_job(self._histories[job.file, job.tenant], job)
+                history = self._histories[job.file, job.tenant]
+                history.is_url = column is Document.source
+                self._add_job(history, job)
 
     def _of_tenant(self, tenant: str | None) -> Iterator[tuple[str, History]]:
         return ((file, history) for (file, owner), history in self._histories.items() if owner == tenant)

@@ -241,7 +241,10 @@ class Choices:
         self._begin(facts, at_home=with_paths)
         self.recorded |= paths
         in_folder = self._find_paid()
-        self.list_contents({file.content for file in files if file.content and file.content not in in_folder})
+        unpaid = {file.content for file in files if file.content and file.content not in in_folder}
+        # A URL has no path. Its content stands for all of its versions.
+        urls = {file.content for file in files if file.url is not None and with_paths}
+        self.list_contents(unpaid | urls)
         return uncovered
 
     def _would_server_miss(self, file: File, repeated: Container[File]) -> bool:

@@ -11,7 +11,7 @@ import click
 from domain.errors import RequestRejected
 from domain.job.local_only import has_local_only_tag
 from domain.job.states import Provenance
-from domain.settings import Mode, read_settings
+from domain.settings import Mode, Settings, read_settings
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.local_memory import notes
 from parsegate.cli.local_mode import fields_for_inputs, upload_local_option
@@ -41,6 +41,7 @@ from parsegate.cli.parse.results.prune_checks import Pruning, check_can_prune, c
 from parsegate.cli.parse.results.pruning import Leftover, Pruner
 from parsegate.cli.parse.results.writer import Writer
 from parsegate.cli.parse.server.interface import Server
+from parsegate.cli.parse.urls.changes import UrlChanges
 from parsegate.cli.quote_notes import read_rate
 from parsegate.cli.submission_options import check_document_id, exclude_option, submission_options
 
@@ -158,7 +159,7 @@ def parse(
                 manifest.changes.start_recording()
             kept = KeptLocal(manifest, drive, versions, memory, local_only, report, dry_run)
             kept.tell_other_directories(settings, run_mode)
-            steps = _Steps(drive, versions, kept, manifest, report, fields, formats, retry_failed, dry_run)
+            steps = _Steps(settings, drive, versions, kept, manifest, report, fields, formats, retry_failed, dry_run)
             with plan_run(
                 steps.plan,
                 settings,
@@ -230,6 +231,7 @@ def _note_places(memory: RunMemory, report: Report) -> None:
 class _Steps:
     """The steps of one run, in order. `plan` adds the mode to `fields`, and sets `sample`."""
 
+    settings: Settings
     drive: Comparison
     versions: Mapping[Input, Version]
     kept: KeptLocal
@@ -246,6 +248,9 @@ class _Steps:
         self.fields = {**self.fields, **server.mode.fields}
         self.kept.local_only.protect_earlier_jobs(server)
         self.sample = check_fields(server.client, self.fields)
+        # A changed URL has no paid result any more, which its choice of local mode depends on.
+        url_changes = UrlChanges(self.manifest, server, self.settings, self.report)
+        url_changes.check(self.drive.inputs, has_document_id="document_id" in self.fields)
         local = self.kept.find(server, earlier, self.fields.get("user_id"), is_routed=is_routed(self.sample))
         # This comes after the search for tags, so that an expired document still keeps its file local.
         if self.drive.inputs and not self.dry_run:
@@ -278,6 +283,7 @@ class _Steps:
             run.check_own_budget(price, dry_run=self.dry_run)
         if not self.dry_run:
             return
+        self.report.note_unchecked_urls()
         if not lines:
             self.report.say("There is nothing new to submit.")
         for task, decision in run.plan.decisions.items():

@@ -38,6 +38,24 @@ def test_a_blank_text_file_is_skipped_with_a_line_every_night(parse, site, kind)
     assert statuses(parse("in"))["in/notes.txt"] == "new"
 
 
+@pytest.mark.parametrize("kind", ["empty", "line end"])
+@pytest.mark.parametrize("others", [(), ("in/a.txt",)], ids=["alone", "beside a document"])
+@pytest.mark.parametrize("output", ["out", "other"])
+def test_local_mode_remembers_a_skipped_file(parse, site, tmp_path, monkeypatch, kind, others, output):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    write(*others)
+    Path("in").mkdir(exist_ok=True)
+    Path("in/notes.txt").write_bytes(BLANKS[kind])
+    assert parse("in", "--mode", "local").status == 0
+    bought = len(site.provider_jobs())
+    site.run("parse", "in", "-o", output)
+
+    write("in/notes.txt")
+    line = site.run("parse", "in", "-o", output, "--json").lines[-1]
+    assert (line["source"], line["status"], line["is_kept_local"]) == ("in/notes.txt", "new", True)
+    assert len(site.provider_jobs()) == bought
+
+
 def test_text_after_many_blank_lines_is_parsed(parse):
     Path("in").mkdir()
     Path("in/notes.txt").write_text("\n" * 5000 + "The end.")

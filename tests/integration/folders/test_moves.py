@@ -2,10 +2,7 @@
 
 import os
 import shutil
-from functools import partial
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from threading import Thread
 
 import pytest
 
@@ -203,32 +200,3 @@ def test_a_dead_link_spares_only_the_results_at_or_below_it(local):
 
     assert local("in", "--prune").status == 1
     assert files() == ["a.md", "file.md", "folder/b.md"]
-
-
-def test_a_urls_line_says_that_it_was_not_fetched_again(parse, tmp_path, monkeypatch):
-    write("a.txt")
-    monkeypatch.setattr(SimpleHTTPRequestHandler, "log_message", lambda *_: None)
-    with ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=tmp_path)) as server:
-        Thread(target=server.serve_forever).start()
-        try:
-            [first], [second] = (parse(f"http://127.0.0.1:{server.server_port}/a.txt").lines for _ in range(2))
-        finally:
-            server.shutdown()
-    assert (first["status"], first["message"], second["status"]) == ("new", None, "unchanged")
-    assert "not fetched again" in second["message"]
-
-
-def test_the_summary_counts_a_url_as_not_checked_and_its_host_is_not_asked(parse, tmp_path, monkeypatch):
-    write("a.txt", "b.txt")
-    requests = []
-    monkeypatch.setattr(SimpleHTTPRequestHandler, "log_message", lambda *logged: requests.append(logged))
-    with ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=tmp_path)) as server:
-        Thread(target=server.serve_forever).start()
-        try:
-            first, second = (parse(f"http://127.0.0.1:{server.server_port}/a.txt", "b.txt") for _ in range(2))
-        finally:
-            server.shutdown()
-    assert "check" not in first.output
-    assert "1 unchanged, 1 not checked. Cost:" in second.output
-    assert "did not check 1 URL" in second.output
-    assert (second.status, second.cost, len(requests)) == (0, 0, 1)

@@ -23,7 +23,9 @@ from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
 from parsegate.cli.parse.decisions.decision import decide, decide_for_earlier_job, is_redo, needs_another_key
 from parsegate.cli.parse.decisions.facts import Facts, Run
 from parsegate.cli.parse.decisions.outdated_results import OUTDATED_WARNING, RENEWAL_WARNINGS, note_version
+from parsegate.cli.parse.jobs.fetched_urls import check_fetch
 from parsegate.cli.parse.kept_local.run_memory import OpenMemory
+from parsegate.cli.parse.plan.fingerprints import Fingerprints
 from parsegate.cli.parse.plan.planner import Task, file_signature
 from parsegate.cli.parse.pricing.quote import check_fields, is_quoted_as_long_sheet, is_renewal_free, price_plan
 from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
@@ -31,6 +33,7 @@ from parsegate.cli.parse.results.paid_results import find_paid_results, would_lo
 from parsegate.cli.parse.results.writer import FileFailed, Writer
 from parsegate.cli.parse.server.interface import Server, trial_name
 from parsegate.cli.parse.server.records import Job
+from parsegate.cli.parse.urls.stored_files import NotChecked
 from parsegate_client import APIError, Conflict
 from parsegate_client import Job as ClientJob
 
@@ -64,7 +67,10 @@ class Copied(Exception):
 
 
 class Jobs:
-    """The thread-safe steps of a task. They raise `FileFailed`, `Unchanged`, `Copied` or the client's errors."""
+    """The thread-safe steps of a task.
+
+    They raise `FileFailed`, `Unchanged`, `NotChecked`, `Copied` or the client's errors.
+    """
 
     def __init__(
         self,
@@ -313,6 +319,8 @@ class Jobs:
 
     def _record(self, task: Task, job: Job) -> Job:
         """Save the job's state in the entry, and write its result if it has completed."""
+        if task.input.is_url:
+            self._check_fetch(task, job)
         entry = task.entry
         if job.job_id == entry.rest_job_id and not job.is_completed:
             return job  # The entry keeps its result.
@@ -321,6 +329,24 @@ class Jobs:
         if job.is_completed:
             self._write_result(task, job)
         return job
+
+    def _check_fetch(self, task: Task, job: Job) -> None:
+        """`check_fetch`. The task fails if the result that stays is not one that this run asks for."""
+        try:
+            check_fetch(self._manifest, self._server.client, task.input.source, job)
+        except NotChecked as reason:
+            earlier = self._manifest.by_source(task.input.source)
+            assert earlier is not None
+            task.entry = replace(earlier, rest_job_id=job.job_id)  # It is not saved, but the cost includes that job.
+            revision = self._manifest.urls.get(earlier.source).revision
+            fingerprints = Fingerprints(
+                earlier.content, task.input.filename, self._fields, is_routed=self.is_routed, revision=revision
+            )
+            origin = self._run_for(task).origin
+            is_wanted = earlier.origin >= origin and fingerprints.is_served_by(earlier, origin)
+            if is_wanted and self.writer.is_complete(earlier):
+                raise
+            raise FileFailed(str(reason)) from None
 
     def _save_state(self, entry: Entry, job: Job) -> None:
         if entry.job_id != job.job_id:

@@ -21,6 +21,7 @@ from parsegate.cli.parse.results.writer import FileFailed
 from parsegate.cli.parse.server.full_disk import is_store_error
 from parsegate.cli.parse.server.interface import Server
 from parsegate.cli.parse.server.records import Job
+from parsegate.cli.parse.urls.stored_files import NotChecked
 from parsegate_client import AuthenticationError, ConnectionFailed, ParsegateError
 
 THREADS: Final = 4
@@ -265,6 +266,9 @@ class Runner:
             self._counted[outcome.job_id] = outcome
         if isinstance(outcome, Unchanged):
             self._report.unchanged(task.input.shown, task.shown_entry, why=str(outcome))
+        elif isinstance(outcome, NotChecked):
+            self._report.not_checked(task.input.source, str(outcome))
+            self._report.unchanged(task.input.shown, task.shown_entry)
         elif isinstance(outcome, Copied):
             self._report.written("copied", task.input.shown, task.shown_entry)
         elif isinstance(outcome, Exception):

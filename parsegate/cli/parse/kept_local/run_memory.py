@@ -53,7 +53,7 @@ class RunMemory:
         for item in (*inputs, *finder.key_inputs):
             paths = spelling.paths_of(item.location) if item.source.startswith("/") else ()
             url = item.location if item.is_url else None
-            self.files[item] = File(contents.get(item, ""), paths, item.source in finder.named, url)
+            self.files[item] = File(contents.get(item, ""), paths, item.is_url or item.source in finder.named, url)
 
     def make_places(self, exclude: Sequence[str]) -> None:
         """Record what the run names as places of the tag."""

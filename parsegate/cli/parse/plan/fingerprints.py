@@ -34,15 +34,20 @@ class Fingerprints:
     Args:
         content: the hash of the file, or the URL.
         is_routed: whether routing is in effect, by a flag or by the server's setting.
+        revision: of a URL whose document has changed. See `RecordedUrl`.
     """
 
-    def __init__(self, content: str, filename: str, fields: Mapping[str, Any], *, is_routed: bool) -> None:
+    def __init__(
+        self, content: str, filename: str, fields: Mapping[str, Any], *, is_routed: bool, revision: int = 0
+    ) -> None:
         self.content = content
         self._filename = filename
         self._is_routed = is_routed
         self._fixed = {"tier": DEFAULT_TIER} | {
             name: fields[name] for name in fields.keys() - LABEL_FIELDS - _VARIED_FIELDS
         }
+        if revision:
+            self._fixed["revision"] = revision
         self._given_options = fields.get("options", {})
         self._options = _canonical(self._given_options)
         self.page_ranges: Mapping[str, Any] = self._options.get("page_ranges", {})

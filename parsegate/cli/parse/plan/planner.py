@@ -177,7 +177,10 @@ class Planner:
         without_encoding = find_inputs_without_encoding(versions) if encoding else set()
         for item, version in versions.items():
             entry = self._entry(item, drive, namer)
-            fingerprints = Fingerprints(version.content, item.filename, self._fields, is_routed=self._is_routed)
+            revision = self._manifest.urls.get(item.source).wanted_revision if item.is_url else 0
+            fingerprints = Fingerprints(
+                version.content, item.filename, self._fields, is_routed=self._is_routed, revision=revision
+            )
             task = Task(
                 item,
                 entry,

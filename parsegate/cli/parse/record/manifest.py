@@ -20,6 +20,7 @@ from domain.job.documents import LONG_SHEET, NON_DOCUMENT
 from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.states import FINAL, JobState, Provenance
 from parsegate.cli.local_memory import log
+from parsegate.cli.parse.record import urls
 from parsegate.cli.parse.record.earlier_entries import with_current_fields
 from parsegate.cli.parse.record.earlier_tables import upgrade
 from parsegate.cli.parse.record.input_places import InputPlaces
@@ -253,6 +254,7 @@ class Manifest:
         self.gone_files = GoneFiles(self._run)
         self.places = InputPlaces(self._run)
         self.changes = UnreportedChanges(self._run)
+        self.urls = urls.RecordedUrls(self._run)
 
     def save(self, entry: Entry) -> None:
         row = entry.name, os.fsencode(entry.source), os.fsencode(entry.label), entry.fingerprint
@@ -423,7 +425,7 @@ def open_manifest(folder: Path, note: Callable[[str], None], *, dry_run: bool = 
                 [version] = database.execute("PRAGMA user_version").fetchone()
                 if version > VERSION:
                     raise StoreUnavailable(f"A newer Parsegate wrote {folder}. Upgrade, or use another output folder.")
-                database.executescript(_SCHEMA + log.SCHEMA)
+                database.executescript(_SCHEMA + log.SCHEMA + urls.SCHEMA)
                 manifest = Manifest(folder.resolve(), database)
                 if dry_run:
                     database.execute("BEGIN")

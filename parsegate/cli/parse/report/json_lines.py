@@ -19,7 +19,7 @@ from parsegate.cli.parse.results.pruning import Leftover
 
 Status = Literal["new", "changed", "unchanged", "failed", "deferred", "stale", "pruned"]
 REFUSED: Final = "A run would refuse it, to avoid paying twice or losing a paid result."
-NOT_FETCHED: Final = "The URL was not fetched again, so its content may have changed. A new output folder fetches it."
+NOT_CHECKED: Final = "The URL was not checked, so its result may be outdated."
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,8 +120,8 @@ class JsonLines:
             yield _predict(line, self._decisions[task])
         elif changes:
             yield replace(changes[0], cost=cost)
-        elif item.is_url:
-            yield replace(line, message=NOT_FETCHED)
+        elif item.source in self._report.why_not_checked:
+            yield replace(line, message=f"{NOT_CHECKED} {self._report.why_not_checked[item.source]}")
         else:
             yield line
 

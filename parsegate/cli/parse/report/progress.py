@@ -3,7 +3,7 @@
 import contextlib
 import re
 import sys
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from pathlib import Path
@@ -23,7 +23,6 @@ from domain.job.waiting import NEEDS_HIGHER_LIMIT, WaitCause
 from domain.money.amounts import format_usd, to_usd
 from parsegate.cli.budget_time import format_budget_time
 from parsegate.cli.formatting import sentence
-from parsegate.cli.local_memory.files import URL_SOURCE
 from parsegate.cli.parse.record.manifest import Entry, Origin
 from parsegate.cli.parse.server.records import Job
 from parsegate.cli.tables import printable
@@ -88,6 +87,8 @@ class Report:
     def __init__(self, folder: Path | None, formats: Sequence[str], *, as_json: bool = False) -> None:
         self._is_stdout_taken = folder is None or as_json
         self.problems: dict[str, Problem] = {}
+        self.why_not_checked: dict[str, str] = {}
+        self._unchecked_names: dict[str, list[str]] = defaultdict(list)
         self._folder, self._formats = folder, formats
         self.unprotected_names: set[str] = set()
         self.is_printed = folder is None
@@ -185,7 +186,7 @@ class Report:
 
     def unchanged(self, name: str, entry: Entry, *, why: str = "") -> None:
         """Report an input that keeps its result. `why` is the reason that its missing pages were not added."""
-        outcome = "not checked" if entry.source.startswith(URL_SOURCE) else "unchanged"
+        outcome = "not checked" if entry.source in self.why_not_checked else "unchanged"
         self._has_result("incomplete" if entry.lacks_pages else outcome, name, entry)
         if why:
             self.note(f"warning   {name}: The missing pages are not parsed yet. {why}")
@@ -194,6 +195,16 @@ class Report:
         self.note(f"failed    {name}: {message}")
         self.problems[name] = Problem("failed", message)
         self._count("failed")
+
+    def not_checked(self, source: str, reason: str) -> None:
+        """Note why a URL's document may differ from its result. `source` is its `Input.source`."""
+        self.why_not_checked[source] = reason
+
+    def note_unchecked_urls(self) -> None:
+        """Give each reason for which URLs have kept an earlier result, once."""
+        for reason, names in self._unchecked_names.items():
+            others = f" and {count(len(names) - 1, 'other URL')}" if len(names) > 1 else ""
+            self.note(f"not checked {names[0]}{others}: {reason}")
 
     def skipped_empty(self, names: Iterable[str]) -> None:
         for name in sorted(names):
@@ -262,11 +273,7 @@ class Report:
             self.note(
                 f"Pages are missing from {count(self._counts['lacks_pages'], 'result')}, so the exit status is 1."
             )
-        if self._counts["earlier_urls"]:
-            self.note(
-                f"This run did not check {count(self._counts['earlier_urls'], 'URL')} for changes, because an output "
-                "folder fetches a URL only once. To get the current content, use a new output folder."
-            )
+        self.note_unchecked_urls()
         if self._counts["ocr_pages"]:
             self.note(
                 f"OCR read {count(self._counts['ocr_pages'], 'page')}. That text is not verified, so check numbers "
@@ -311,7 +318,8 @@ class Report:
             self.note(f"warning   {name}: {warning}")
         self._counts["warned"] += bool(warnings)
         self._counts["lacks_pages"] += entry.lacks_pages
-        self._counts["earlier_urls"] += entry.source.startswith(URL_SOURCE) and outcome != "parsed"
+        if entry.source in self.why_not_checked and outcome != "parsed":
+            self._unchecked_names[self.why_not_checked[entry.source]].append(name)
         self._counts["truncated"] += bool(entry.remaining_pages)
         is_routed_locally = entry.is_all_local and entry.origin != Origin.LOCAL_PARSER
         is_from_provider = not entry.is_all_local and entry.origin != Origin.LOCAL_PARSER

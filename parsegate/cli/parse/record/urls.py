@@ -1,0 +1,86 @@
+"""What an output folder's record knows about its URLs: the bytes of each result, and what the host has now."""
+
+import json
+from collections.abc import Callable
+from dataclasses import asdict, dataclass
+from typing import Any, Final
+
+SCHEMA: Final = "CREATE TABLE IF NOT EXISTS urls (source TEXT PRIMARY KEY, facts TEXT);"
+
+
+@dataclass(frozen=True, slots=True)
+class HostFile:
+    """What a host answered to the command.
+
+    Args:
+        kind: what the first bytes show, such as ``pdf``, ``html`` or ``text``.
+        media_type: from ``Content-Type``.
+        name: from ``Content-Disposition``, or else from the address at the end of the redirects.
+        address: a hash of that address without its query. The validators hold only there.
+        etag: only a strong one.
+        last_modified: only one that was old enough to stand for these bytes.
+    """
+
+    sha256: str
+    kind: str
+    media_type: str
+    name: str
+    address: str
+    etag: str | None
+    last_modified: str | None
+    is_no_store: bool
+
+
+@dataclass(slots=True)
+class RecordedUrl:
+    """One URL. A revision numbers a change that a run followed. It is part of a fingerprint, so each has its own jobs.
+
+    Args:
+        document_id, sha256, revision: of the last result. `sha256` is of the bytes that the server fetched.
+        host_file: the last answer that had those bytes, or that a run followed.
+        host_revision: the last that was given out. It is that of `host_file`, if a run followed this.
+        replaced: the earlier `Entry` as JSON, while `host_file` has no result yet.
+        why_declined: why `host_file` is not parsed. The result stays until the host changes again.
+    """
+
+    source: str
+    document_id: str | None = None
+    sha256: str | None = None
+    revision: int = 0
+    host_file: HostFile | None = None
+    host_revision: int = 0
+    replaced: str | None = None
+    why_declined: str | None = None
+
+    @property
+    def wanted_revision(self) -> int:
+        """The revision for which the output folder has, or wants, a result."""
+        return self.revision if self.replaced is None else self.host_revision
+
+    @property
+    def host_sha256(self) -> str | None:
+        return None if self.host_file is None else self.host_file.sha256
+
+
+class RecordedUrls:
+    """A part of the output folder's record.
+
+    Args:
+        run: executes a statement with its values, and returns the rows.
+    """
+
+    def __init__(self, run: Callable[..., list[Any]]) -> None:
+        self._run = run
+
+    def get(self, source: str) -> RecordedUrl:
+        """Return what is known about the URL with this `Input.source`, which may be nothing."""
+        rows = self._run("SELECT facts FROM urls WHERE source = ?", source)
+        if not rows:
+            return RecordedUrl(source)
+        facts = json.loads(rows[0][0])
+        if facts["host_file"] is not None:
+            facts["host_file"] = HostFile(**facts["host_file"])
+        return RecordedUrl(**facts)
+
+    def save(self, url: RecordedUrl) -> None:
+        self._run("INSERT OR REPLACE INTO urls VALUES (?, ?)", url.source, json.dumps(asdict(url)))

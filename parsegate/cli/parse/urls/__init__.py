@@ -1,0 +1,1 @@
+"""Follows the changes of the documents at URLs, from the second run on."""

@@ -1,0 +1,363 @@
+"""A repeated run follows the changes of a stored file at a URL. Any other answer is free, and changes nothing."""
+
+import sqlite3
+from contextlib import closing
+from dataclasses import replace
+from email.utils import formatdate
+from hashlib import sha256
+from itertools import chain, count, repeat
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+
+from parsegate.cli.local_memory.files import URL_SOURCE
+from parsegate.cli.parse.record.manifest import open_manifest
+from tests.integration.folders.history import start_spending
+from tests.integration.folders.outputs import recorded
+from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.system.file_host import LONG_AGO, Answer, FileHost, redirect, stored
+
+PAGE_CREDITS = 3
+LOCAL = ("--mode", "local")
+TAG = ("--tag", "local-only")
+
+
+@pytest.fixture
+def host(history, monkeypatch):
+    monkeypatch.setenv("PARSEGATE_PRIVATE_HOSTS", "127.0.0.1")
+    with FileHost() as running:
+        yield running
+
+
+def new_text():
+    return f"This is text{uuid4().hex}."
+
+
+class Nights:
+    """Repeated runs for one URL, whose query is a secret."""
+
+    def __init__(self, site, host):
+        self.site = site
+        self.host = host
+        self.url = f"{host.url}/a.txt?key=secret{uuid4().hex}"
+
+    def publish(self, **headers):
+        text = new_text()
+        self.host.files["/a.txt"] = stored(text, **headers)
+        return text
+
+    def answer_in_turn(self, *answers):
+        """The last answer is also that for all further requests."""
+        remaining = chain(answers, repeat(answers[-1]))
+        self.host.files["/a.txt"] = lambda _: next(remaining)
+
+    def run(self, *flags, output="out", **named):
+        """The outcome also has its only `line`, and the credits that the provider `billed` during it."""
+        before = self.site.billed()
+        outcome = self.site.run("parse", self.url, "-o", output, "--json", *flags, **named)
+        outcome.billed = self.site.billed() - before
+        assert "secret" not in outcome.output
+        if outcome.status is not None:
+            outcome.line = outcome.lines[-1]
+        return outcome
+
+    def expect_followed(self, text, *flags, credits=PAGE_CREDITS):
+        night = self.run(*flags)
+        assert (night.status, night.line["status"], night.billed, night.cost) == (0, "changed", credits, credits)
+        assert text in Path("out/a.md").read_text()
+        return night
+
+    def expect_unchanged(self, text, *flags):
+        night = self.run(*flags)
+        assert (night.status, night.line["status"], night.billed) == (0, "unchanged", 0)
+        assert "not checked" not in night.output
+        assert text in Path("out/a.md").read_text()
+
+    def expect_not_checked(self, text, *flags, credits=0):
+        night = self.run(*flags)
+        assert (night.status, night.line["status"], night.billed, night.cost) == (0, "unchanged", credits, credits)
+        assert "1 not checked." in night.output
+        assert night.line["message"]
+        assert night.line["outputs"] == ["out/a.md"]
+        assert text in Path("out/a.md").read_text()
+        return night
+
+
+@pytest.fixture
+def nights(site, host):
+    return Nights(site, host)
+
+
+@pytest.fixture
+def first(nights):
+    """The text of the first run."""
+    text = nights.publish()
+    assert nights.run().billed == PAGE_CREDITS
+    return text
+
+
+@pytest.mark.parametrize("headers", [{}, {"ETag": None, "Last_Modified": LONG_AGO}], ids=["ETag", "Last-Modified"])
+def test_an_unchanged_file_is_downloaded_once_by_the_server_and_once_by_the_command(nights, host, headers):
+    text = nights.publish(**headers)
+    nights.run()
+    assert host.statuses == [200]
+
+    for _ in range(3):
+        nights.expect_unchanged(text)
+    assert host.statuses == [200, 200, 304, 304]
+
+
+def test_each_change_is_paid_once_and_an_earlier_version_is_free(nights, host, first):
+    second = nights.publish()
+    nights.expect_followed(second)
+    nights.expect_unchanged(second)
+    nights.expect_followed(nights.publish(ETag=None, Last_Modified=LONG_AGO))
+
+    for text in (first, second):
+        host.files["/a.txt"] = stored(text)
+        nights.expect_followed(text, credits=0)
+
+
+def test_a_pdf_behind_a_redirect_that_needs_its_cookie_is_followed(nights, host):
+    nights.url = f"{host.url}/a.pdf"
+    host.files["/a.pdf"] = lambda _: redirect(f"/store/a.pdf?signature={uuid4()}", **{"Set-Cookie": "pass=1; Path=/"})
+
+    for pages, status in (("p", "new"), ("pT", "changed")):
+        pdf = stored(mixed_pdf(pages, name=uuid4().hex), "application/pdf")
+        host.files["/store/a.pdf"] = lambda headers, pdf=pdf: pdf if "Cookie" in headers else Answer(status=403)
+        night = nights.run()
+        assert (night.line["status"], night.billed) == (status, PAGE_CREDITS * len(pages))
+    assert (nights.run().line["message"], host.statuses[-1]) == (None, 304)
+
+
+def stamped():
+    numbers = count()
+    return lambda _: stored(f"Printed as copy {next(numbers)}.")
+
+
+OTHER_ANSWERS = {
+    "used link": Answer(status=410),
+    "outage": Answer(status=503),
+    "stamped bytes": stamped(),
+    "login page": stored("<html><form><input type=password></form></html>", "text/html"),
+    "unlabelled login page": stored("<!DOCTYPE html><html><form></form></html>"),
+    "JSON error": stored('{"error": "expired"}', "application/json"),
+    "unlabelled JSON error": stored('{"error": "expired"}'),
+    "placeholder": redirect("/unavailable.txt"),
+    "renamed in a header": stored("Not available.", Content_Disposition='attachment; filename="sorry.txt"'),
+    "malformed headers": stored("Odd.", ETag="\xe9", Last_Modified="0", Content_Disposition="a; filename*=idna''%ff"),
+    "empty": stored(""),
+    "no-store": stored("Generated.", Cache_Control="private, No-Store"),
+    "weak ETag": stored("Generated.", ETag='W/"1"'),
+    "modified now": lambda _: stored("Generated.", ETag=None, Last_Modified=formatdate(usegmt=True)),
+    "compressed": stored("Packed.", Content_Encoding="gzip"),
+    "cut short": stored("The first half", Content_Length="99"),
+    "redirect loop": redirect("/a.txt"),
+}
+
+
+@pytest.mark.parametrize("answer", OTHER_ANSWERS)
+def test_another_answer_is_free_and_keeps_the_text(nights, host, first, answer):
+    host.files["/unavailable.txt"] = stored("Not available.")
+    for _ in ("before the command has seen the file", "and after"):
+        host.files["/a.txt"] = OTHER_ANSWERS[answer]
+        nights.expect_not_checked(first)
+        host.files["/a.txt"] = stored(first)
+        nights.expect_unchanged(first)
+
+
+def test_a_host_that_the_command_may_not_reach_is_not_asked(nights, host, first, monkeypatch):
+    monkeypatch.delenv("PARSEGATE_PRIVATE_HOSTS")
+    nights.publish()
+
+    assert "PARSEGATE_PRIVATE_HOSTS" in nights.expect_not_checked(first).line["message"]
+    assert host.statuses == [200]
+
+
+def test_a_host_that_is_down_keeps_its_result(site, host):
+    with FileHost() as other:
+        nights = Nights(site, other)
+        text = nights.publish()
+        nights.run()
+    nights.expect_not_checked(text)
+
+
+def test_a_document_id_is_not_checked(nights, host):
+    flags = ("--document-id", str(uuid4()))
+    text = nights.publish()
+    nights.run(*flags)
+    nights.publish()
+
+    nights.expect_not_checked(text, *flags)
+    assert host.statuses == [200]
+
+
+def test_an_s3_url_is_not_checked(nights, first):
+    """The site has no S3, so the record gets such a URL in place of the parsed one."""
+    parsed, nights.url = nights.url, "s3://bucket/a.txt"
+    old, new = (URL_SOURCE + sha256(url.encode()).hexdigest() for url in (parsed, nights.url))
+    with open_manifest(Path("out"), print) as manifest:
+        entry = manifest.by_source(old)
+        manifest.save(replace(entry, source=new, fingerprint=entry.fingerprint.replace(old, new)))
+
+    assert "s3://" in nights.expect_not_checked(first).line["message"]
+
+
+def test_a_server_that_has_lost_the_job_is_not_needed_to_compare(nights, site, first):
+    site.delete(site.jobs())
+    nights.expect_unchanged(first)
+    nights.expect_followed(nights.publish())
+
+
+def make_record_of_earlier_release():
+    with closing(sqlite3.connect("out/.parsegate/manifest.db")) as record:
+        record.execute("DROP TABLE urls")
+
+
+def test_the_hash_of_an_earlier_releases_result_comes_from_the_server(nights, first):
+    make_record_of_earlier_release()
+    nights.expect_followed(nights.publish())
+
+
+def test_a_result_whose_hash_is_lost_stays_until_the_file_changes(nights, site, first):
+    make_record_of_earlier_release()
+    site.delete(site.jobs())
+
+    for _ in range(2):
+        nights.expect_not_checked(first)
+    nights.expect_followed(nights.publish())
+
+
+def test_other_bytes_for_the_server_keep_the_result_until_the_host_changes_again(nights, first):
+    second = stored(new_text())
+    nights.answer_in_turn(second, second, stored(new_text()), second)
+
+    nights.expect_not_checked(first, credits=PAGE_CREDITS)
+    nights.expect_not_checked(first)
+    nights.expect_followed(nights.publish())
+
+
+def test_a_deferred_job_with_other_bytes_is_cancelled(nights, site, first):
+    start_spending(site)
+    second = stored(new_text())
+    nights.answer_in_turn(second, second, stored(new_text()), second)
+
+    with site.budget(0):
+        nights.expect_not_checked(first)
+    assert site.jobs()[0]["state"] == "cancelled"
+    nights.expect_not_checked(first)
+
+
+def test_a_change_that_the_server_could_not_fetch_is_tried_again(nights, first):
+    text = new_text()
+    nights.answer_in_turn(stored(text), stored(text), Answer(status=403), stored(text))
+
+    nights.expect_not_checked(first)
+    nights.expect_followed(text)
+
+
+@pytest.mark.parametrize("meanwhile", ["nothing", "outage", "another change", "undone"])
+def test_the_old_text_stays_while_a_change_waits_for_budget(nights, site, host, first, meanwhile):
+    start_spending(site)
+    text = nights.publish()
+    with site.budget(0):
+        waiting = nights.run()
+        assert (waiting.status, waiting.line["status"]) == (1, "deferred")
+        assert first in Path("out/a.md").read_text()
+        if meanwhile == "undone":
+            host.files["/a.txt"] = stored(first)
+            nights.expect_unchanged(first)
+            assert site.jobs()[0]["state"] == "cancelled"
+            return
+        if meanwhile == "outage":
+            host.files["/a.txt"] = Answer(status=503)
+        if meanwhile == "another change":
+            text = nights.publish()
+        assert nights.run().line["status"] == "deferred"
+    nights.expect_followed(text)
+
+
+def test_a_file_that_could_not_be_parsed_is_followed_once_it_is_repaired(nights, host):
+    nights.url = f"{host.url}/a.pdf"
+    host.files["/a.pdf"] = stored(b"%PDF-1.7 broken", "application/pdf")
+    assert [nights.run().line["status"] for _ in range(2)] == ["failed", "failed"]
+
+    host.files["/a.pdf"] = stored(mixed_pdf("p", name=uuid4().hex), "application/pdf")
+    assert nights.run().line["status"] == "new"
+
+
+def test_other_options_never_bring_back_an_earlier_version(nights, first):
+    nights.run("--tier", "agentic")
+    nights.expect_followed(nights.publish())
+
+
+@pytest.mark.parametrize("flags", [LOCAL, TAG], ids=" ".join)
+@pytest.mark.parametrize("when", ["first", "after a purchase", "with the change", "in another folder"])
+def test_a_chosen_or_tagged_url_stays_local(nights, site, flags, when):
+    nights.publish()
+    if when != "first":
+        nights.run()
+    if when in {"with the change", "in another folder"}:
+        nights.publish()
+    uploads = len(site.provider_jobs())
+    nights.run(*flags, output="other" if when == "in another folder" else "out")
+
+    for _ in range(2):
+        assert nights.expect_followed(nights.publish(), credits=0).line["is_kept_local"]
+    assert len(site.provider_jobs()) == uploads
+
+
+def test_local_mode_by_a_setting_leaves_a_paid_urls_next_version_to_be_bought(nights, first, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setenv("PARSEGATE_MODE", "local")
+        nights.expect_unchanged(first)
+    nights.expect_followed(nights.publish())
+
+
+def test_a_chosen_url_is_bought_again_after_its_choice_has_ended(nights, first):
+    text = nights.publish()
+    nights.run(*LOCAL)
+    nights.expect_followed(text, "--upload-local")
+    nights.expect_followed(nights.publish())
+
+
+def test_a_dry_run_asks_but_records_nothing(nights, first):
+    text = nights.publish()
+    before = recorded("out", "SELECT * FROM urls"), recorded("out", "SELECT * FROM entries")
+
+    dry = nights.run("--dry-run")
+    assert (dry.line["status"], dry.billed) == ("changed", 0)
+    assert (recorded("out", "SELECT * FROM urls"), recorded("out", "SELECT * FROM entries")) == before
+    nights.expect_followed(text)
+
+
+@pytest.mark.tier("full")
+def test_a_kill_at_any_write_loses_no_change_and_pays_once(nights, site, first):
+    for kill_at in range(100):
+        text = nights.publish()
+        billed = site.billed()
+        was_killed = nights.run(kill_at=kill_at).status is None
+        assert nights.run().status == 0
+        assert text in Path("out/a.md").read_text()
+        assert site.billed() == billed + PAGE_CREDITS
+        if not was_killed:
+            break
+    assert 10 < kill_at < 99
+
+
+def test_a_host_gets_six_connections_and_none_after_a_429(site, host):
+    with FileHost() as other:
+        host.files = {f"/{number}.txt": stored(new_text()) for number in range(14)}
+        other.files["/a.txt"] = stored(new_text())
+        urls = [host.url + path for path in host.files] + [f"{other.url}/a.txt"]
+        arguments = ("parse", *urls, "-o", "out", *LOCAL)
+        site.run(*arguments)
+        host.delay_s = 0.05
+        assert "15 unchanged." in site.run(*arguments).output
+        assert 1 < host.max_at_once <= 6
+
+        host.files = dict.fromkeys(host.files, Answer(status=429))
+        limited = site.run(*arguments)
+    assert (limited.status, "1 unchanged, 14 not checked." in limited.output) == (0, True)
+    assert host.statuses.count(429) <= 6
