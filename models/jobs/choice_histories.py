@@ -11,7 +11,7 @@ import hashlib
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 from uuid import UUID
 
@@ -148,6 +148,19 @@ def record_choices(hashes: Collection[str], tenant: str, user_id: UUID, now: dat
     with transaction():
         for some in chunked(rows, IDS_PER_QUERY):
             LocalChoice.insert_many(some).on_conflict(conflict_target=key, preserve=[LocalChoice.chosen_at]).execute()
+        backdate_ends(hashes, tenant, now)
+
+
+def backdate_ends(hashes: Collection[str], tenant: str, now: datetime) -> None:
+    """Move the ends that a fast clock has dated in the future to just before a choice that is made now."""
+    is_ahead = (LocalChoiceEnd.tenant == tenant) & (LocalChoiceEnd.ended_at > now)
+    for some in chunked(sorted(hashes), IDS_PER_QUERY):
+        are_ahead = is_ahead & LocalChoiceEnd.sha256.in_(some)
+        with reading():
+            has_any = LocalChoiceEnd.select().where(are_ahead).exists()
+        if has_any:
+            with transaction():
+                LocalChoiceEnd.update(ended_at=now - timedelta(microseconds=1)).where(are_ahead).execute()
 
 
 def end_choices(hashes: Collection[str], user: Reach, ended_at: datetime) -> None:

@@ -21,6 +21,7 @@ from domain.settings import Mode
 from models.admin.runtime_settings import mode_of_process
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import is_postgres, reading, transaction, writing
+from models.jobs.choice_histories import backdate_ends, source_key
 from models.jobs.corrections import Corrects, find_replaced_job, replace_submission, why_not_correctable
 from models.jobs.local_choices import record_repeated_choice, record_replaced_choice
 from models.jobs.local_only import protect_document
@@ -100,6 +101,9 @@ def accept_submission(
         "raw_bytes": content.size if content else None,
         "created_at": now,
     }
+    is_choice = submission.mode is Mode.LOCAL or submission.local_flags.is_own_choice
+    if is_choice:
+        backdate_ends([content_sha256 or source_key(submission.source or "")], submission.tenant, now)
     create = partial(create_first_job, new_document, job_columns, initiator=initiator, now=now, due_at=due_at)
     # Without a quota to check, a new document is a single statement and needs no transaction.
     has_quota = quotas.of(submission.tenant) is not None
@@ -114,7 +118,7 @@ def accept_submission(
             if has_local_only_tag(submission.tags):
                 protect_document(last, initiator=initiator, now=now)
             if repeated is not None:
-                if submission.mode is Mode.LOCAL or submission.local_flags.is_own_choice:
+                if is_choice:
                     record_repeated_choice(last, now)
                 return Accepted(get_snapshot(repeated.job_id), created=False)
             counted_bytes = last.document.counted_bytes
