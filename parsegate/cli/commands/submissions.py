@@ -84,7 +84,7 @@ def plan_submissions(
     home = HomeLog()
     places = Places(home, dry_run=dry_run)
     server = ServerChoices(client, fields.get("user_id"))
-    choices = Choices(server, home, token_log=open_token_log(settings), dry_run=dry_run)
+    choices = Choices(server, home, token_log=open_token_log(settings), is_trial=status["simulator"], dry_run=dry_run)
     if has_local_only_tag(fields.get("tags", ())):
         if not dry_run:
             places.make([], named)

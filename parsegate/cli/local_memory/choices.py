@@ -42,6 +42,7 @@ class Choices:
     Args:
         record: the output folder's log.
         token_log: that of the command's token, or None if the command uses the user's own installation.
+        is_trial: the server's results are simulated, so they end no choice.
         find_paid: returns the contents of which the output folder has a paid result. It is called often.
 
     Attributes:
@@ -56,6 +57,7 @@ class Choices:
         record: LocalLog | None = None,
         *,
         token_log: HomeLog | None = None,
+        is_trial: bool = False,
         dry_run: bool = False,
         find_paid: Callable[[], Container[str]] = frozenset,
     ) -> None:
@@ -68,6 +70,7 @@ class Choices:
         self._home = None if dry_run else token_log or home
         self._record = None if dry_run else record
         self._is_own = token_log is None
+        self._is_trial = is_trial
         self._dry_run = dry_run
         self._find_paid = find_paid
         self._start_ns = time.time_ns()
@@ -289,7 +292,7 @@ class Choices:
 
     def _is_paid(self, content: str) -> bool:
         """Whether the output folder has a paid result, or the server was found to have a whole one."""
-        return content in self._find_paid() or content in self.server.bought
+        return content in self._find_paid() or (content in self.server.bought and not self._is_trial)
 
     def _was_bought(self, fact: Fact) -> bool:
         """Whether a purchase has ended a path's choice.

@@ -26,7 +26,7 @@ from parsegate.cli.tables import printable
 @click.argument("paths", metavar="PATH...", nargs=-1, required=True, type=click.Path(readable=False))
 @output_option
 def remove_places(paths: Sequence[str], output: Path | None) -> None:
-    """End a place, so that files which are saved there later can be uploaded.
+    """End a place, so that its later files can be uploaded.
 
     This deletes the folder's mark, also if a colleague made it. It buys nothing, and the files that were already
     parsed keep their tag.
@@ -46,7 +46,9 @@ def remove_places(paths: Sequence[str], output: Path | None) -> None:
     shown = [*(place.path for place in removed if not place.has_left), *map(os.path.realpath, marked)]
     for path in dict.fromkeys(shown):
         click.echo(printable(f"removed   {shorten(path)}"))
-    click.echo("Files that were already parsed keep their tag. Its other present files may need --upload-local.")
+    click.echo(
+        "Files that were already parsed keep their tag. Those that 'local add' found are bought with --upload-local."
+    )
     remaining = places.keys() - {place.path for place in removed}
     _note_overlaps(set(shown), remaining)
 

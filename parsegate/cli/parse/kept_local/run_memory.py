@@ -80,6 +80,7 @@ class RunMemory:
             self.home,
             self._record,
             token_log=server.token_log,
+            is_trial=server.is_trial,
             dry_run=self._dry_run,
             find_paid=cache(self._manifest.paid_contents),
         )

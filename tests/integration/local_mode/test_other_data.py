@@ -1,4 +1,4 @@
-"""A tag or a choice that is made in another working directory reaches the data directory with the waiting jobs."""
+"""A tag or a choice holds for the live data, also if the command uses another data directory, or a trial's data."""
 
 import sqlite3
 from contextlib import chdir, closing, nullcontext
@@ -75,3 +75,14 @@ def test_a_data_directory_that_cannot_be_told_is_named_instead_of_a_promise(live
 
     assert f"PARSEGATE_DATA_DIR={Path('parsegate-data').resolve()}" in output
     assert "Protected" not in output
+
+
+def test_a_simulated_result_ends_no_choice(home, simulator):  # noqa: F811
+    pdf("in/wages.pdf")
+    for flags in (["--simulator"], ["--mode", "local", "-o", "private"], ["--simulator"]):
+        assert run(home, *PARSE, *flags).returncode == 0
+
+    pdf("in/wages.pdf")
+    assert run(real(simulator) | home, *PARSE).returncode == 0
+
+    assert jobs_created(simulator) == 0
