@@ -10,12 +10,8 @@ from typing import Final
 import olefile
 
 from parsegate_local.office.binary.slide_records import current_records
-from parsegate_local.office.binary.word_text import (
-    format_pages,
-    formatted_runs,
-    story_pieces,
-    table_name,
-)
+from parsegate_local.office.binary.word_properties import format_pages, formatted_runs
+from parsegate_local.office.binary.word_text import story_pieces, table_name
 from parsegate_local.office.pictures import TWIPS_PER_POINT, is_large_in_text, is_large_on_slide
 
 _PICTURE_SHAPE: Final = re.compile(rb"\xb2\x04\x0a\xf0\x08\0\0\0(.{4})", re.S)

@@ -1,17 +1,21 @@
 """Prepares a DOC, PPT or XLS file for anydoc, and notes what its result will lack."""
 
 import io
+import struct
 from contextlib import suppress
 from typing import Final
 
 import olefile
 
+from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.binary.compound_file import compound_file
 from parsegate_local.office.binary.formats import repair_xls_formats
 from parsegate_local.office.binary.slides import check_old_slides, decode_ppt_symbols
 from parsegate_local.office.binary.word import check_old_word
+from parsegate_local.office.binary.word_forms import fill_doc_forms
 from parsegate_local.office.binary.word_symbols import decode_doc_symbols
 from parsegate_local.office.binary.word_text import table_name
+from parsegate_local.office.binary.word_unseen import erase_unseen_text
 from parsegate_local.office.binary.workbook import check_xls
 from parsegate_local.office.binary.workbook_symbols import decode_xls_symbols
 from parsegate_local.office.unread import note_stored_objects
@@ -22,6 +26,9 @@ _SLIDES: Final = "PowerPoint Document"
 _LAST_EDIT: Final = "Current User"
 _READ_STREAMS: Final = (_DOCUMENT, "0Table", "1Table", "Data", _SLIDES, _LAST_EDIT, "Workbook", "Book")
 """anydoc takes its text from these."""
+_UNREAD_FORMATTING_WARNING: Final = (
+    "The document's formatting could not be read, so the result may have deleted or hidden text. Save it as DOCX."
+)
 
 _Streams = dict[str, bytes]
 
@@ -49,11 +56,18 @@ def prepare_old_format(data: bytes, format_name: str) -> bytes:
 
 def _prepare_doc(ole: olefile.OleFileIO, streams: _Streams) -> None:
     table = table_name(streams[_DOCUMENT])
+    try:
+        streams[_DOCUMENT], streams[table] = erase_unseen_text(streams[_DOCUMENT], streams[table])
+    except LookupError, ValueError, RecursionError, struct.error:
+        note_caveat(Caveat.HIDDEN_TEXT, _UNREAD_FORMATTING_WARNING)
     with suppress(Exception):
         check_old_word(ole, streams[_DOCUMENT], streams[table])
     streams[_DOCUMENT] = restore_doc_ruby(streams[_DOCUMENT])
     with suppress(Exception):
         streams[_DOCUMENT], streams[table] = decode_doc_symbols(streams[_DOCUMENT], streams[table])
+    with suppress(Exception):
+        data = streams.get("Data", b"")
+        streams[_DOCUMENT], streams[table] = fill_doc_forms(streams[_DOCUMENT], streams[table], data)
 
 
 def _prepare_ppt(streams: _Streams) -> None:

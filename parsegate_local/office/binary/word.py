@@ -9,7 +9,8 @@ from typing import Final
 import olefile
 
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.office.binary.word_text import format_pages, story_pieces
+from parsegate_local.office.binary.word_properties import format_pages
+from parsegate_local.office.binary.word_text import story_pieces
 from parsegate_local.office.computed_fields import is_equation_field
 from parsegate_local.office.numerals import CODES_KNOWN_TO_ANYDOC
 from parsegate_local.office.unread import (
@@ -20,7 +21,7 @@ from parsegate_local.office.unread import (
 )
 
 LOST_FORMATTING_WARNING: Final = (
-    "The document has raised, lowered or hidden text, which the local parser reads as ordinary text in a DOC file. "
+    "The document has raised or lowered text, which the local parser reads as ordinary text in a DOC file. "
     "Numbers may be wrong. Save it as DOCX, or send it to the provider."
 )
 LOST_NUMERALS_WARNING: Final = (
@@ -29,8 +30,8 @@ LOST_NUMERALS_WARNING: Final = (
 )
 _LIST_RECORD_BYTES: Final = 28
 """Of a list (``LSTF``), and of the fixed part of a level (``LVLF``)."""
-_LOST_FORMATTING: Final = re.compile(rb"\x48\x2a[\x01\x02]|\x3c\x08[\x01\x81]")
-"""``sprmCIss`` and ``sprmCFVanish``, switched on."""
+_LOST_FORMATTING: Final = re.compile(rb"\x48\x2a[\x01\x02]")
+"""``sprmCIss``, switched on."""
 _FIELD_CODE: Final = re.compile("\x13([^\x13-\x15]*)(\x14[^\x15])?")
 """With the start of its result, if it has one."""
 _WORD_CHARACTER: Final = re.compile(r"\w")

@@ -6,20 +6,12 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from typing import Final
 
-from parsegate_local.office.binary.word_text import (
-    Piece,
-    Replacement,
-    format_pages,
-    formatted_runs,
-    replace_text,
-    story_pieces,
-)
+from parsegate_local.office.binary.word_properties import format_pages, formatted_runs, style_definitions
+from parsegate_local.office.binary.word_text import Piece, Replacement, replace_text, story_pieces
 from parsegate_local.office.computed_fields import computed_text, symbol_field
 from parsegate_local.office.unread import note_missing_sign
 from parsegate_local.writing.symbol_fonts import decode_symbols, inserted_sign, is_symbol_font
 
-_NOTHING: Final = "\u200b"
-"""Stands for a character that is removed, because no text may move."""
 _FIELD_CODE: Final = re.compile("\x13([^\x13-\x15]*)(\x14?\x15)?")
 """With the end of the field, if it has no result."""
 _NOT_IN_SYMBOL: Final = range(0x80, 0xA0)
@@ -40,17 +32,17 @@ def decode_doc_symbols(stream: bytes, table: bytes) -> tuple[bytes, bytes]:
     replacements: dict[int, Replacement] = {}
     in_codes: set[int] = set()
     for story in filter(None, read):
-        for field in _FIELD_CODE.finditer("".join(_units(stream, piece) for piece in story)):
+        for field in _FIELD_CODE.finditer("".join(piece.units(stream) for piece in story)):
             position = story[0].position + field.start()
             in_codes.update(range(position, position + len(field[0])))
             if field[2] and symbol_field(field[1]):
                 sign = computed_text(field[1], "")
-                replacements[position] = Replacement(position, sign.ljust(len(field[0]), _NOTHING), b"")
+                replacements[position] = Replacement(position, len(field[0]), sign, b"")
     fonts = _Fonts(stream, table)
     pieces = sorted(piece for story in read for piece in story)
     for position, character, properties in _symbol_characters(stream, table, pieces, fonts):
         if position not in in_codes and (sign := _sign(character, properties, fonts)) != character:
-            replacements[position] = Replacement(position, sign, properties)
+            replacements[position] = Replacement(position, 1, sign, properties)
     if not replacements:
         return stream, table
     return replace_text(stream, table, sorted(replacements.values()))
@@ -63,7 +55,7 @@ class _Fonts:
         self.names = dict(enumerate(_font_names(stream, table)))
         self._fonts = {struct.pack("<H", index): name for index, name in self.names.items() if is_symbol_font(name)}
         self._styles: dict[bytes, str] = {}
-        for index, style in enumerate(_styles(stream, table)):
+        for index, style in enumerate(style_definitions(stream, table)):
             font = _FONT_PROPERTY.search(style)
             if font and font[1] in self._fonts:
                 self._styles[struct.pack("<H", index)] = self._fonts[font[1]]
@@ -93,12 +85,12 @@ def _symbol_characters(
             if not fonts.of_run(properties) and not _SYMBOL_PROPERTY.search(properties):
                 continue
             for part in _parts_within(pieces, start, end):
-                for position, character in enumerate(_units(stream, part), start=part.position):
+                for position, character in enumerate(part.units(stream), start=part.position):
                     yield position, character, properties
 
 
 def _sign(character: str, properties: bytes, fonts: _Fonts) -> str:
-    """Return the one character that another one shows in a run."""
+    """Return the sign that a character shows in a run."""
     inserted = _SYMBOL_PROPERTY.search(properties)
     if inserted and character == "(":
         index, code = struct.unpack("<HH", inserted[1])
@@ -106,7 +98,7 @@ def _sign(character: str, properties: bytes, fonts: _Fonts) -> str:
         if sign := inserted_sign(font, code):
             return sign
         note_missing_sign(font)
-        return _NOTHING
+        return ""
     font = fonts.of_run(properties)
     if font.lower() == "symbol" and ord(character) in _NOT_IN_SYMBOL:
         return character
@@ -118,14 +110,7 @@ def _parts_within(pieces: list[Piece], start: int, end: int) -> Iterator[Piece]:
     first = bisect_right(pieces, start, key=lambda piece: piece.end)
     last = bisect_right(pieces, end, key=lambda piece: piece.start)
     for piece in pieces[first:last]:
-        skipped = max(0, start - piece.start)
-        position = piece.position + skipped // piece.width
-        yield Piece(piece.start + skipped, min(end, piece.end), piece.width, position)
-
-
-def _units(stream: bytes, piece: Piece) -> str:
-    """Return a piece's text with a character for each position. An emoji takes two."""
-    return re.sub("[\U00010000-\U0010ffff]", "\ufffd\ufffd", piece.text(stream))
+        yield piece.part(max(start, piece.start), min(end, piece.end))
 
 
 def _font_names(stream: bytes, table: bytes) -> Iterator[str]:
@@ -137,16 +122,3 @@ def _font_names(stream: bytes, table: bytes) -> Iterator[str]:
         end = position + 1 + table[position]
         yield table[position + _FONT_NAME_OFFSET : end].decode("utf-16-le", errors="replace").partition("\0")[0]
         position = end
-
-
-def _styles(stream: bytes, table: bytes) -> Iterator[bytes]:
-    """Yield the definition of each style (``STSH``)."""
-    offset, size = struct.unpack_from("<II", stream, 0xA2)
-    if not size:
-        return
-    header_length, count = struct.unpack_from("<HH", table, offset)
-    end = offset + 2 + header_length
-    for _ in range(count):
-        start = end + 2
-        end = start + int.from_bytes(table[end:start], "little")
-        yield table[start:end]

@@ -1,21 +1,27 @@
 """Finds and replaces the text of a Word 97-2003 file by its piece table (``Clx`` in Microsoft's [MS-DOC])."""
 
+import re
 import struct
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import accumulate, pairwise
+from itertools import accumulate, chain, pairwise
 from typing import Final, NamedTuple
+
+from parsegate_local.office.binary.word_properties import all_paragraphs
 
 _ONE_BYTE_TEXT: Final = 0x4000_0000
 _SECOND_TABLE: Final = 0x0200
-_FORMAT_PAGE_BYTES: Final = 512
 _PIECE_TABLE: Final = 0x01A2
 """Where the file's header has its position and size."""
 _STORY_LENGTHS: Final = 0x4C
-_NOTE_TABLES: Final = (0xAA, 0xB2, 0x20A, 0x212)
-"""Where the header lists the references and the texts of footnotes and endnotes."""
+_NOTE_TABLES: Final = {"footnotes": (0xAA, 0xB2), "endnotes": (0x20A, 0x212)}
+"""Where the header lists the notes' references in the body, and the starts of their texts in their own story."""
+_NOWHERE: Final = 0x7FFF_FFFF
+"""A position after the end of any text."""
 _STORIES: Final = ("body", "footnotes", "headers", "macros", "comments", "endnotes", "text boxes", "header text boxes")
 """The parts of the text, in the order of the file. Its header has their lengths, from ``ccpText`` to ``ccpHdrTxbx``."""
 _PAGE_BREAK_BEFORE: Final = b"\x07\x24\x01"
+_TWO_UNITS: Final = re.compile("[\U00010000-\U0010ffff]")
 
 
 class Piece(NamedTuple):
@@ -35,9 +41,26 @@ class Piece(NamedTuple):
     position: int
     modifier: int = 0
 
+    @property
+    def length(self) -> int:
+        """How many positions it takes."""
+        return (self.end - self.start) // self.width
+
     def text(self, stream: bytes) -> str:
         """Return its characters."""
         return stream[self.start : self.end].decode("latin-1" if self.width == 1 else "utf-16-le", errors="replace")
+
+    def units(self, stream: bytes) -> str:
+        """Return its text with a character for each position. An emoji takes two."""
+        return _TWO_UNITS.sub("\ufffd\ufffd", self.text(stream))
+
+    def part(self, start: int, end: int) -> Piece:
+        """Return the part of it that has these bytes of the stream."""
+        return Piece(start, end, self.width, self.position + (start - self.start) // self.width, self.modifier)
+
+    def last_character(self) -> Piece:
+        """Return the part that has only its last character."""
+        return self.part(self.end - self.width, self.end)
 
 
 def table_name(stream: bytes) -> str:
@@ -47,11 +70,18 @@ def table_name(stream: bytes) -> str:
 
 
 class Replacement(NamedTuple):
-    """A text for as many characters from `position` on, with the properties of their run."""
+    """A text for `length` characters from `position` on, with the properties of their run."""
 
     position: int
+    length: int
     text: str
     properties: bytes
+
+
+def has_piece_table(stream: bytes) -> bool:
+    """Whether a document lists its pieces. Without that, anydoc reads its text as one piece."""
+    size: int = struct.unpack_from("<4xI", stream, _PIECE_TABLE)[0]
+    return size > 0
 
 
 def text_pieces(stream: bytes, table: bytes) -> Iterator[Piece]:
@@ -89,31 +119,19 @@ def story_pieces(stream: bytes, table: bytes) -> dict[str, list[Piece]]:
     return {name: list(pieces_between(pieces, *span)) for name, span in zip(_STORIES, spans, strict=True)}
 
 
-def format_pages(stream: bytes, table: bytes) -> Iterator[bytes]:
-    """Yield each character format page (``ChpxFkp``)."""
-    offset, size = struct.unpack_from("<II", stream, 0xFA)
-    count = max(0, size - 4) // 8
-    for number in set(struct.unpack_from(f"<{count}I", table, offset + 4 * (count + 1))):
-        start = (number & 0x3F_FFFF) * _FORMAT_PAGE_BYTES
-        if page := stream[start : start + _FORMAT_PAGE_BYTES]:
-            yield page
-
-
-def formatted_runs(page: bytes) -> Iterator[tuple[int, int, bytes]]:
-    """Yield where each formatted run of a page starts and ends in the stream, and its properties."""
-    count = page[-1]
-    for index, (start, end) in enumerate(pairwise(struct.unpack_from(f"<{count + 1}I", page))):
-        if position := 2 * page[4 * (count + 1) + index]:
-            yield start, end, page[position + 1 : position + 1 + page[position]]
+def piece_modifiers(stream: bytes, table: bytes) -> list[bytes]:
+    """Return the properties to which the `modifier` of a piece can refer."""
+    return _read_modifiers(stream, table)[1]
 
 
 def replace_text(stream: bytes, table: bytes, replacements: Sequence[Replacement]) -> tuple[bytes, bytes]:
     """Return both streams with a new piece for each replacement. They must be in order, and must not overlap.
 
-    Most text has one byte for each character, so the new text is appended. No character changes its position.
+    Most text has one byte for each character, so the new text is appended. If its length differs, the stories and
+    the notes move with it. Other tables, such as that of the headers, do not, because anydoc reads none of them.
     """
     stored = list(text_pieces(stream, table))
-    _, modifiers = _read_modifiers(stream, table)
+    modifiers = piece_modifiers(stream, table)
     indexes: dict[bytes, int] = {}
     text = bytearray(stream)
     pieces: list[Piece] = []
@@ -124,29 +142,68 @@ def replace_text(stream: bytes, table: bytes, replacements: Sequence[Replacement
         encoded = replacement.text.encode("utf-16-le")
         pieces.append(Piece(len(text), len(text) + len(encoded), 2, replacement.position, 2 * index + 1))
         text += encoded
-        position = replacement.position + len(replacement.text)
-    length = stored[-1].position + (stored[-1].end - stored[-1].start) // stored[-1].width
-    pieces += pieces_between(stored, position, length)
-    piece_table = _piece_table([*modifiers, *indexes], pieces, length)
+        position = replacement.position + replacement.length
+    pieces += pieces_between(stored, position, _NOWHERE)
+    piece_table = _piece_table([*modifiers, *indexes], pieces)
     struct.pack_into("<II", text, _PIECE_TABLE, len(table), len(piece_table))
-    return bytes(text), table + piece_table
+    new_table = bytearray(table + piece_table)
+    _move_positions(text, new_table, replacements)
+    return bytes(text), bytes(new_table)
+
+
+def without_notes(stream: bytes, table: bytes, pieces: list[Piece]) -> bytes:
+    """Return a table in which no note has its reference in these pieces. They must be in the document's order."""
+    starts = [piece.position for piece in pieces]
+    new_table = bytearray(table)
+    for references, _ in _NOTE_TABLES.values():
+        for offset, position in _listed_positions(stream, table, references, entry_bytes=2):
+            index = bisect_right(starts, position) - 1
+            if index >= 0 and position < starts[index] + pieces[index].length:
+                struct.pack_into("<I", new_table, offset, _NOWHERE)
+    return bytes(new_table)
 
 
 def with_body(stream: bytes, table: bytes, body: Iterable[Piece]) -> tuple[bytes, bytes]:
     """Return both streams of a document that has only these pieces. They keep their formatting."""
-    pieces = []
-    length = 0
-    for piece in body:
-        pieces.append(piece._replace(position=length))
-        length += (piece.end - piece.start) // piece.width
-    _, modifiers = _read_modifiers(stream, table)
-    piece_table = _piece_table(modifiers, pieces, length)
+    pieces = list(body)
+    length = sum(piece.length for piece in pieces)
+    piece_table = _piece_table(piece_modifiers(stream, table), pieces)
     text = bytearray(stream)
     struct.pack_into("<II", text, _PIECE_TABLE, len(table), len(piece_table))
     struct.pack_into(f"<{len(_STORIES)}I", text, _STORY_LENGTHS, length, *[0] * (len(_STORIES) - 1))
-    for position in _NOTE_TABLES:
+    for position in chain.from_iterable(_NOTE_TABLES.values()):
         struct.pack_into("<II", text, position, 0, 0)
     return bytes(text), table + piece_table
+
+
+def _move_positions(stream: bytearray, table: bytearray, replacements: Sequence[Replacement]) -> None:
+    """Move the bounds of the stories and the notes, in place, by what the replacements before them have added."""
+    starts = [replacement.position for replacement in replacements]
+    growths = (len(new.text.encode("utf-16-le")) // 2 - new.length for new in replacements)
+    added = list(accumulate(growths, initial=0))
+
+    def moved(position: int) -> int:
+        return position + added[bisect_left(starts, position)]
+
+    layout = f"<{len(_STORIES)}I"
+    bounds = list(accumulate(struct.unpack_from(layout, stream, _STORY_LENGTHS), initial=0))
+    struct.pack_into(layout, stream, _STORY_LENGTHS, *(moved(end) - moved(start) for start, end in pairwise(bounds)))
+    for story, (references, texts) in _NOTE_TABLES.items():
+        for offset, position in _listed_positions(stream, table, references, entry_bytes=2):
+            struct.pack_into("<I", table, offset, moved(position))
+        start = bounds[_STORIES.index(story)]
+        for offset, position in _listed_positions(stream, table, texts, entry_bytes=0):
+            struct.pack_into("<I", table, offset, moved(start + position) - moved(start))
+
+
+def _listed_positions(
+    stream: bytes | bytearray, table: bytes | bytearray, header_position: int, *, entry_bytes: int
+) -> Iterator[tuple[int, int]]:
+    """Yield each position of a list (``PLC``), after its own offset in the table."""
+    start, size = struct.unpack_from("<II", stream, header_position)
+    count = (size + entry_bytes) // (4 + entry_bytes)  # there is one more position than there are entries
+    for index, position in enumerate(struct.unpack_from(f"<{count}I", table, start) if count else ()):
+        yield start + 4 * index, position
 
 
 def _read_modifiers(stream: bytes, table: bytes) -> tuple[int, list[bytes]]:
@@ -160,8 +217,9 @@ def _read_modifiers(stream: bytes, table: bytes) -> tuple[int, list[bytes]]:
     return offset, modifiers
 
 
-def _piece_table(modifiers: list[bytes], pieces: list[Piece], length: int) -> bytes:
-    entries = bytearray(struct.pack(f"<{len(pieces) + 1}I", *(piece.position for piece in pieces), length))
+def _piece_table(modifiers: list[bytes], pieces: list[Piece]) -> bytes:
+    positions = accumulate((piece.length for piece in pieces), initial=0)
+    entries = bytearray(struct.pack(f"<{len(pieces) + 1}I", *positions))
     for piece in pieces:
         start = piece.start if piece.width == 2 else (2 * piece.start) | _ONE_BYTE_TEXT
         entries += struct.pack("<2xIH", start, piece.modifier)
@@ -170,15 +228,5 @@ def _piece_table(modifiers: list[bytes], pieces: list[Piece], length: int) -> by
 
 
 def count_page_starts(stream: bytes, table: bytes) -> int:
-    """Count the paragraphs formatted to start a page, from the paragraph format pages (``PapxFkp``)."""
-    offset, size = struct.unpack_from("<II", stream, 0x0102)
-    count, starts = max(0, size - 4) // 8, 0
-    for number in set(struct.unpack_from(f"<{count}I", table, offset + 4 * (count + 1))):
-        start = (number & 0x3F_FFFF) * _FORMAT_PAGE_BYTES
-        page = stream[start : start + _FORMAT_PAGE_BYTES]
-        paragraphs = page[-1]
-        for index in range(paragraphs):
-            if position := 2 * page[4 * (paragraphs + 1) + 13 * index]:
-                end = position + 2 * page[position] if page[position] else position + 2 + 2 * page[position + 1]
-                starts += _PAGE_BREAK_BEFORE in page[position:end]
-    return starts
+    """Count the paragraphs that are formatted to start a page."""
+    return sum(_PAGE_BREAK_BEFORE in paragraph.properties for paragraph in all_paragraphs(stream, table))

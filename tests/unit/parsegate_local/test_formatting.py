@@ -160,7 +160,7 @@ def test_word_text_is_hidden_by_its_colour_and_raised_by_its_position(properties
     assert one_page(word(f"<w:p>{run('a')}{styled('2', properties)}</w:p>"), "a.docx").text == text
 
 
-@pytest.mark.parametrize(("formatting", "warnings"), [(b"\x48\x2a\x01", 1), (b"\x3c\x08\x81", 1), (b"\x35\x08\x01", 0)])
+@pytest.mark.parametrize(("formatting", "warnings"), [(b"\x48\x2a\x01", 1), (b"\x35\x08\x01", 0)])
 def test_an_old_word_file_warns_of_formatting_that_is_lost(formatting, warnings):
     stream = bytearray(1024) + "28\r".encode("utf-16-le")
     struct.pack_into("<HH", stream, 0, 0xA5EC, 0xC1)
