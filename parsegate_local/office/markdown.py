@@ -28,6 +28,8 @@ REPEATED_ROW: Final = "\ufdd9"
 """In the header of a table, if Word repeats it on each page."""
 NO_TEXT: Final = "\ufdeb"
 """Fills a paragraph that shows only its number. anydoc would drop an empty heading."""
+NO_NUMBER: Final = "\ufde0"
+"""The first paragraph of a list's item that shows no number, and only holds the items of an inner level."""
 
 _NUMBER_SIGN: Final = "\ufdea"
 _NUMBER_MARK: Final = re.compile(f"{_NUMBER_SIGN}([0-9]{{1,9}}){_NUMBER_SIGN}")
@@ -160,11 +162,13 @@ class _Renderer:
         lines = []
         for number, item in enumerate(items.items, start=items.start):
             label = _label(items.marker, item, number)
-            if self._markdown and _MARKDOWN_NUMBER.fullmatch(label):
+            if _first_text(item) == NO_NUMBER:
+                lines.append(self.blocks(item.blocks[1:]))
+            elif self._markdown and _MARKDOWN_NUMBER.fullmatch(label):
                 lines.append(f"{label} {_indent(self._entry(item.blocks), len(label) + 1)}".rstrip())
             elif body := self._entry(item.blocks, label):  # Markdown has no list marker such as "1.2" or "(a)"
                 lines.append(f"- {_indent(body, 2)}" if self._markdown else body)
-        return "\n".join(lines)
+        return "\n".join(filter(None, lines))
 
     def _entry(self, blocks: Sequence[Block], label: str = "") -> str:
         separator = "\n" if all(block.kind == "list" for block in blocks[1:]) else self._separator
@@ -204,7 +208,9 @@ class _Renderer:
         for number, item in enumerate(items.items, start=items.start):
             label = _label(items.marker, item, number)
             body = self._cell(item.blocks)
-            if label or body:
+            if _first_text(item) == NO_NUMBER:
+                entries.append(body)
+            elif label or body:
                 text = body.lstrip(PAGE_BREAK)
                 breaks = body.removesuffix(text)  # the item's number belongs on its page
                 entries.append(f"{breaks}{label or bullet} {text}".strip())
@@ -317,7 +323,7 @@ def _write(text: str, write: Callable[[str], str]) -> str:
 def _cleaned(text: str) -> str:
     if _NUMBER_SIGN in text:
         text = _NUMBER_MARK.sub("", text)
-    return clean(text).replace(TAB, "\t").replace(NO_TEXT, "")
+    return clean(text).replace(TAB, "\t").replace(NO_TEXT, "").replace(NO_NUMBER, "")
 
 
 def _style(inline: Inline, *, emphasis: bool) -> tuple[Marks, bool]:

@@ -7,6 +7,9 @@ from anydoc import Document, to_document
 
 from domain.job.documents import ParsedPage
 from parsegate_local.office.markdown import render_page
+from parsegate_local.office.opendocument.changes import remove_deletions
+from parsegate_local.office.opendocument.forms import fill_forms
+from parsegate_local.office.opendocument.lists import number_lists
 from parsegate_local.office.opendocument.numerals import mark_list_styles
 from parsegate_local.office.opendocument.pictures import picture_areas, slide_area
 from parsegate_local.office.opendocument.shapes import (
@@ -40,12 +43,16 @@ def convert_odt(package: Package, *, with_margins: bool) -> Document:
     """Convert a text to anydoc's model, optionally between its headers and footers. This changes `package`."""
     root, styles = package.read_optional(_CONTENT), _read_styles(package)
     if root is not None:
+        remove_deletions(root)  # before hidden text goes, which may hold one of a deletion's marks
+        remove_deletions(styles)
         apply_styles(root, [styles, root])
         apply_styles(styles, [styles])
         root.attrib = styles.attrib | root.attrib  # the namespaces of the moved elements
         if (text := child(root, "body", "text")) is not None:
             if with_margins:
                 text[:] = [*_margin_elements(styles, "header"), *text, *_margin_elements(styles, "footer")]
+            fill_forms(text, [styles, root])
+            number_lists(text, [styles, root])
             expose_text_shapes(text)
             note_objects(package, text)
         package.write(_CONTENT, root)

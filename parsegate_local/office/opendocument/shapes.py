@@ -24,7 +24,7 @@ def expose_text_shapes(text: Element) -> None:
     _turn_into_frames(text)
     for parent in (text, *descendants(text, "section", "text-box", "table-cell")):
         for index, element in enumerate(parent):
-            if local_name(element) in {"frame", "g", "a"}:
+            if local_name(element) in {"frame", "g", "a", "control"}:
                 paragraph = Element("anchor:p", {"xmlns:anchor": NAMESPACE.format("text")})
                 paragraph.append(element)
                 parent[index] = paragraph

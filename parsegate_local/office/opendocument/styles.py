@@ -14,7 +14,7 @@ from parsegate_local.writing.symbol_fonts import decode_symbols, is_symbol_font
 
 _FAMILIES: Final = {"p": "paragraph", "h": "paragraph", "span": "text", "table-cell": "table-cell", "table": "table"}
 _TEXT_ELEMENTS: Final = frozenset({"p", "h", "span", "a"})
-_OWN_FORMATTING: Final = frozenset({"note", "frame", "annotation", "custom-shape"})
+_OWN_FORMATTING: Final = frozenset({"note", "frame", "custom-shape"})
 """Their content does not inherit from the text around them."""
 _PERCENTAGE: Final = re.compile(r"(-?[0-9]+(?:\.[0-9]+)?)%")
 _MIN_SHIFT_PERCENT: Final = 15
@@ -136,6 +136,8 @@ def _is_hidden(element: Element, name: str, properties: _Properties) -> bool:
         case "section":
             return attribute(element, "display") == "none"
         case "ruby-text":  # the reading above a word would run into it
+            return True
+        case "annotation":  # a comment, with its author and time
             return True
         case "hidden-text":
             return attribute(element, "is-hidden") != "false"
