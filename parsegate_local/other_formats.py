@@ -55,7 +55,7 @@ def _choose_format(content: BinaryIO, filename: str, kind: FileKind) -> TextKind
     return "text" if detected == "unknown" else detected  # A print job begins with control characters.
 
 
-def _read_office_file(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
+def _read_office_file(content: BinaryIO, filename: str, kind: TextKind, select_pages: PageSelector) -> list[ParsedPage]:
     # It is tried under any name, because an e-book or an OpenDocument file is a ZIP archive too.
     try:
         return read_office(content, kind, select_pages, is_named_office=has_office_extension(filename))
@@ -75,8 +75,8 @@ def _read(
             pages = read_outlook_item(content)
         case "xml_workbook":
             pages = read_xml_workbook(content)
-        case "docx" | "xlsx" | "pptx" | "old_office" | "unknown":
-            return _read_office_file(content, filename, kind, select_pages)
+        case "docx" | "xlsx" | "pptx" | "old_office" | "flat_office" | "rtf" | "unknown" as detected:
+            return _read_office_file(content, filename, detected, select_pages)
         case "html":
             pages = read_html(content, charset)
         case "csv":

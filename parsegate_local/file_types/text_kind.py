@@ -17,7 +17,7 @@ from parsegate_local.file_types.file_kind import (
     original_suffix,
 )
 
-TextKind = FileKind | Literal["mail", "xml_workbook"]
+TextKind = FileKind | Literal["mail", "xml_workbook", "flat_office", "rtf"]
 
 TEXT_HEAD_BYTES: Final = 64 * 1024
 """The routing headers of an e-mail can be this long."""
@@ -47,6 +47,13 @@ _XML_WORKBOOK: Final = re.compile(r"<(?:\w+:)?Workbook\s[^<>]*urn:schemas-micros
 # <w:wordDocument xmlns:w="..."> or <pkg:package xmlns:pkg="...">
 _WORD_XML: Final = re.compile(r"<(?:w:wordDocument|pkg:package)[\s>]")
 _FLAT_OPENDOCUMENT: Final = re.compile(r"<office:document\s")
+_FLAT_OFFICE: Final = re.compile(
+    r"(?:<\?.*?\?>\s*|<!--.*?-->\s*|<!DOCTYPE[^<>]*>\s*)*+<(?:w:wordDocument|pkg:package|office:document)\s", re.S
+)
+"""One of those as the root. A stylesheet that writes such a document has it further inside."""
+_RTF: Final = re.compile(r"[\s\0]*+\{\\rtf")
+_RTF_AFTER_OTHER_BYTES: Final = re.compile(r"[^{]{0,4096}+\{\\rtf1?\s*[\\{]")
+"""Such as the headers of a download. Only the name tells this from a text that quotes RTF."""
 _HTML_TAG: Final = re.compile(r"<(?:html|head|body|meta|table|style|div|p|h[1-6]|br)[\s/>]", re.I)
 _XML_DECLARATION: Final = re.compile(r"<\?xml\s")
 
@@ -65,8 +72,12 @@ def text_kind(content: BinaryIO, filename: str, kind: FileKind) -> TextKind:
     head = _read_head(content)
     if _starts_as_mail(head, suffix):
         return "mail"
+    if _starts_as_rtf(head, suffix):
+        return "rtf"
     if kind == "unknown":
         return kind
+    if _FLAT_OFFICE.match(head):
+        return "flat_office"
     if head.startswith("<") and (workbook := _XML_WORKBOOK.search(head)):
         # Excel's web pages embed such an element.
         return "html" if _HTML_TAG.search(head, 0, workbook.start()) else "xml_workbook"
@@ -157,6 +168,12 @@ def is_html_export(content: BinaryIO, filename: str) -> bool:
 
 def _starts_as_html(head: str) -> bool:
     return _HTML_TAG.search(head) is not None and (head.startswith("<") or "<table" in head[:1024].lower())
+
+
+def _starts_as_rtf(head: str, suffix: str) -> bool:
+    if suffix in {".rtf", ".doc"} and _RTF_AFTER_OTHER_BYTES.match(head):
+        return True
+    return _RTF.match(head) is not None
 
 
 def _starts_as_mail(head: str, suffix: str) -> bool:

@@ -169,6 +169,11 @@ def sibling(element: Element, name: str) -> Element:
     return Element(element.tag.removesuffix(local_name(element)) + name)
 
 
+def namespaces(element: Element) -> dict[str, str]:
+    """Return the attributes with which an element declares namespaces."""
+    return {name: value for name, value in element.items() if name.startswith("xmlns")}
+
+
 def descendants(element: Element, *names: str) -> list[Element]:
     """Return the elements with these local names, in document order."""
     # Testing the end of a tag first is several times faster.

@@ -30,7 +30,8 @@ from parsegate_local.file_types.archives import (
     broken_archive_error,
     too_deep_error,
 )
-from parsegate_local.file_types.file_kind import FileKind, file_size
+from parsegate_local.file_types.file_kind import file_size
+from parsegate_local.file_types.text_kind import TextKind
 from parsegate_local.office.binary.formats import repair_xlsb_formats
 from parsegate_local.office.binary.pictures import has_large_picture
 from parsegate_local.office.binary.prepare import prepare_old_format
@@ -38,6 +39,7 @@ from parsegate_local.office.binary.word_reader import read_doc
 from parsegate_local.office.binary.workbook import check_xlsb
 from parsegate_local.office.epub import read_epub
 from parsegate_local.office.expansion import check_expansion
+from parsegate_local.office.flat.reader import load_flat_package
 from parsegate_local.office.markdown import render_page
 from parsegate_local.office.opendocument.document import mark_sheets, read_odp, read_odt
 from parsegate_local.office.package import MAX_DEPTH, Package, descendants, relationships_xml
@@ -47,6 +49,7 @@ from parsegate_local.office.sheets.workbook import read_sheets, sheet_page, shee
 from parsegate_local.office.slides.presentation import read_slides, visible_slides
 from parsegate_local.office.unread import note_private_characters
 from parsegate_local.office.word.document import read_word
+from parsegate_local.text.reader import read_all
 
 _UNSUPPORTED: Final = "UNSUPPORTED_FILE_TYPE"
 _READ_ERRORS: Final = (ConvertError, ExpatError, LookupError, StopIteration, ValueError, *ARCHIVE_ERRORS)
@@ -61,37 +64,28 @@ PageSelector = Callable[[int], list[int]]
 
 
 def read_office(
-    content: BinaryIO, kind: FileKind, select_pages: PageSelector, *, is_named_office: bool
+    content: BinaryIO, kind: TextKind, select_pages: PageSelector, *, is_named_office: bool
 ) -> list[ParsedPage]:
-    """Read a document whose kind is an Office format or unknown. Its content decides the format.
+    """Read a document whose kind is an Office format, RTF or unknown. Its content decides the format.
 
     Raises:
         DocumentRefused: UNSUPPORTED_FILE_TYPE (another type, damaged or encrypted) or DOCUMENT_TOO_LARGE.
     """
     content.seek(0)
-    head = content.read(5)
+    head = content.read(2)
     with translated_errors():
-        if head.startswith(b"PK"):
+        if kind == "flat_office":
+            package = load_flat_package(read_all(content))
+            return _read_package(package, detect_format(package, "unknown"), select_pages)
+        if kind == "rtf":
+            pages = [read_rtf(_read_bytes(content))]
+        elif kind == "old_office":
+            pages = _read_compound_file(_read_bytes(content))
+        elif head == b"PK":
             package = load_package(content, kind)
-            pages = _read_package(package, detect_format(package, kind), select_pages)
-            for page in pages:
-                note_private_characters(page.text)
-            return pages
-        if kind != "old_office" and head != b"{\\rtf":
-            raise broken_archive_error() if is_named_office else _unsupported_error()
-        if file_size(content) > MAX_UNPACKED_BYTES:
-            raise _too_large_error()
-        content.seek(0)
-        data = content.read()
-        format_name = format_from_bytes(data)
-        if format_name is None:
-            raise _unknown_container_error(data)
-        if format_name == "rtf":
-            pages = [read_rtf(data)]
+            return _read_package(package, detect_format(package, kind), select_pages)
         else:
-            pages = _read_old_format(data, format_name)
-            has_picture = has_large_picture(data, format_name)
-            pages = [with_picture_warning(page, has_large_picture=has_picture) for page in pages]
+            raise broken_archive_error() if is_named_office else _unsupported_error()
         return list(_select(pages, select_pages).values())
 
 
@@ -112,7 +106,7 @@ def translated_errors() -> Iterator[None]:
         raise broken_archive_error() from error
 
 
-def load_package(content: BinaryIO, kind: FileKind, *, allow_any_ratio: bool = False) -> Package:
+def load_package(content: BinaryIO, kind: TextKind, *, allow_any_ratio: bool = False) -> Package:
     """Check a zip-based document and load its parts. Call this inside `translated_errors`."""
     with Archive(content) as archive:
         names = set(archive.names)
@@ -130,7 +124,7 @@ def load_package(content: BinaryIO, kind: FileKind, *, allow_any_ratio: bool = F
     return package
 
 
-def detect_format(package: Package, kind: FileKind) -> Format:
+def detect_format(package: Package, kind: TextKind) -> Format:
     """Return the format that a package's content shows. Raises `DocumentRefused` if it shows none."""
     format_name = format_from_bytes(package.pack())
     if format_name is None:
@@ -138,8 +132,22 @@ def detect_format(package: Package, kind: FileKind) -> Format:
     return format_name
 
 
+def _read_bytes(content: BinaryIO) -> bytes:
+    if file_size(content) > MAX_UNPACKED_BYTES:
+        raise _too_large_error()
+    content.seek(0)
+    return content.read()
+
+
 def _read_package(package: Package, format_name: Format, select_pages: PageSelector) -> list[ParsedPage]:
     check_expansion(package, format_name)
+    pages = _read_pages(package, format_name, select_pages)
+    for page in pages:
+        note_private_characters(page.text)
+    return pages
+
+
+def _read_pages(package: Package, format_name: Format, select_pages: PageSelector) -> list[ParsedPage]:
     main = package.main_part()
     match format_name:
         case "xlsx" if not main.endswith(".bin"):
@@ -162,6 +170,15 @@ def _read_package(package: Package, format_name: Format, select_pages: PageSelec
                 check_xlsb(package, main)
             pages = _read_whole(package.pack(), format_name)
     return list(_select(pages, select_pages).values())
+
+
+def _read_compound_file(data: bytes) -> list[ParsedPage]:
+    format_name = format_from_bytes(data)
+    if format_name is None:
+        raise _unknown_container_error(data)
+    pages = _read_old_format(data, format_name)
+    has_picture = has_large_picture(data, format_name)
+    return [with_picture_warning(page, has_large_picture=has_picture) for page in pages]
 
 
 def _read_old_format(data: bytes, format_name: Format) -> list[ParsedPage]:

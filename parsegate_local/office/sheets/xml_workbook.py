@@ -1,7 +1,6 @@
 """Read an XML Spreadsheet 2003 (SpreadsheetML), which many programs export under the name .xls."""
 
 import math
-import re
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import BinaryIO, Final
@@ -10,11 +9,11 @@ from xml.parsers.expat import ExpatError
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
+from parsegate_local.office.flat.reader import parse_xml_file
 from parsegate_local.office.format_codes import DATE, DATE_AND_TIME, TIME, first_section, iso_code
 from parsegate_local.office.number_formats import NumberFormats
-from parsegate_local.office.package import attribute, child, descendants, local_name, parse_xml
+from parsegate_local.office.package import attribute, child, descendants, local_name
 from parsegate_local.office.sheets.workbook import MAX_CELLS, Cell, sheet_page, too_many_cells_error
-from parsegate_local.text.encoding import declared_encoding, decode_text
 from parsegate_local.text.reader import read_all
 from parsegate_local.writing.clean_text import clean
 from parsegate_local.writing.inline_marks import Marks, Script
@@ -22,7 +21,6 @@ from parsegate_local.writing.symbol_fonts import decode_symbols
 
 MAX_BYTES: Final = 32 * 1024 * 1024
 
-_DECLARATION: Final = re.compile(r"\A\s*<\?xml\s[^>]*>")
 _NAMED_FORMATS: Final = {
     **{"Percent": "0.00%", "Fixed": "0.00", "Standard": "#,##0.00", "Scientific": "0.00E+00"},
     **dict.fromkeys(("Short Date", "Medium Date", "Long Date"), DATE),
@@ -41,7 +39,7 @@ def read_xml_workbook(content: BinaryIO) -> list[ParsedPage]:
     """
     raw = read_all(content, MAX_BYTES)
     try:
-        root = parse_xml(_DECLARATION.sub("", decode_text(raw, declared_encoding(raw))).encode())
+        root = parse_xml_file(raw)
         reader = _SheetReader(descendants(root, "Style"))
         sheets = [sheet for sheet in descendants(root, "Worksheet") if not _is_hidden(sheet)]
         pages = [

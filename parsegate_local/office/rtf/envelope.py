@@ -1,0 +1,35 @@
+"""Takes an RTF document out of the bytes around it, which editors, servers and mail programs add."""
+
+import re
+from typing import Final
+
+from parsegate_local.file_types.file_kind import detect_bomless_utf16, marked_encoding
+from parsegate_local.office.rtf.fonts import escaped, group_end
+
+_START: Final = b"{\\rtf"
+_NOT_ASCII: Final = re.compile("[^\0-\x7f\udc80-\udcff]+")
+"""Except the bytes that could not be decoded, which stay in the document's own encoding."""
+_PARAGRAPH: Final = re.compile(rb"\\pard?(?![a-z])")
+_PADDING: Final = b" \t\r\n\0\x1a"
+
+
+def rtf_document(data: bytes) -> bytes:
+    """Return the document from its first brace to its last. Raises `ValueError` if there is none."""
+    if not data.startswith(_START):
+        data = _as_ascii(data)
+        data = data[data.index(_START) :]
+    end = group_end(data, 1)
+    rest = data[end:]
+    # Some programs write a brace too many, and then go on with the document.
+    if rest.rstrip(_PADDING).endswith(b"}") or _PARAGRAPH.search(rest):
+        end += rest.rfind(b"}") + 1 or len(rest)
+    return data[:end]
+
+
+def _as_ascii(data: bytes) -> bytes:
+    """Undo the saving of a document as Unicode text."""
+    encoding = marked_encoding(data) or detect_bomless_utf16(data)
+    if encoding is None:
+        return data
+    text = data.decode(encoding, errors="surrogateescape" if encoding == "utf-8-sig" else "replace")
+    return _NOT_ASCII.sub(lambda found: escaped(found[0]).decode(), text).encode(errors="surrogateescape")

@@ -1,0 +1,42 @@
+"""An RTF document keeps its words apart, and is read from its first brace to its last."""
+
+import pytest
+
+from tests.support.samples.local_parsing import parse
+
+MEMO = rb"{\rtf1\ansi The lift is out of order.\par}"
+
+
+@pytest.mark.parametrize("tab", ["pmartabql", "pmartabqc", "pmartabqr", "pindtabql", "pindtabqc", "pindtabqr"])
+def test_an_alignment_tab_separates_words(tab):
+    content = rf"{{\rtf1{{\header Study 12\{tab} 2026\par}}Page{{\ptabldot\{tab}}}3\par}}"
+    assert parse(content, "a.rtf").text == "Study 12 2026\nPage 3"
+
+
+@pytest.mark.parametrize("name", ["a.rtf", "a.doc", "download"])
+@pytest.mark.parametrize("before", [b"\r\n", b"\xef\xbb\xbf", b"\0\0\0"])
+def test_blanks_before_the_first_brace_are_no_text(before, name):
+    assert parse(before + MEMO, name).text == "The lift is out of order."
+
+
+def test_other_bytes_before_it_are_no_text_under_its_own_name():
+    content = b"Content-Type: text/rtf\r\n\r\n" + MEMO
+    assert parse(content, "a.rtf").text == "The lift is out of order."
+    assert parse(content, "a.txt").text.endswith(MEMO.decode())
+
+
+@pytest.mark.parametrize("after", [b"\r\n\0\xff\xfe8$DM", b"<html>{a} b</html>", b"} \r\n"])
+def test_bytes_after_the_last_brace_are_no_text(after):
+    assert parse(MEMO + after, "a.rtf").text == "The lift is out of order."
+
+
+@pytest.mark.parametrize(
+    "content", [rb"{\rtf1{\b One}} two\par}junk", rb"{\rtf1{\b One}} two}", rb"{\rtf1{\b One} two"]
+)
+def test_a_brace_too_many_or_too_few_loses_no_text(content):
+    assert parse(content, "a.rtf").text == "One two"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_document_that_was_saved_as_unicode_text_is_read(encoding):
+    assert parse(r"{\rtf1\ansi Caf\'e9 in Łódź\par}".encode(encoding), "a.rtf").text == "Café in Łódź"
