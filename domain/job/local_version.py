@@ -5,13 +5,14 @@ from enum import Enum, auto
 from typing import Final
 
 from domain.job.coverage import is_word_or_slides
+from domain.job.documents import ENCODED_TEXT
 from domain.job.fallback import has_mock_pages
 from domain.job.rows import JobRow
 from domain.job.submission import extension
 
 FIRST_LOCAL_VERSION: Final = 1
 """That of the results which were stored before versions were."""
-LOCAL_VERSION: Final = 16
+LOCAL_VERSION: Final = 17
 """Raise it in every release that corrects the local parser or the page classifier, so that a retry can renew a result.
 
 Enter it in `LAST_CHANGED`, and in ``docs/upgrade.md``, only for the kinds of file in which the fault was common.
@@ -22,15 +23,19 @@ class FileGroup(Enum):
     """The kinds of file that a job's columns tell apart."""
 
     PDF_OR_IMAGE = auto()
-    WORD_OR_SLIDES = auto()
-    OLD_WORD = auto()
+    DOCX_OR_SLIDES = auto()
+    OTHER_OFFICE = auto()
+    """DOC, ODT, RTF, and the documents and workbooks that are one XML file."""
+    WEB_OR_MAIL = auto()
+    """With EPUB, whose chapters are web pages."""
     OTHER = auto()
 
 
 LAST_CHANGED: Final[Mapping[FileGroup, int]] = {
     FileGroup.PDF_OR_IMAGE: 14,
-    FileGroup.WORD_OR_SLIDES: 14,
-    FileGroup.OLD_WORD: 15,
+    FileGroup.DOCX_OR_SLIDES: 14,
+    FileGroup.OTHER_OFFICE: 17,
+    FileGroup.WEB_OR_MAIL: 17,
     # No later, because another guess of a legacy encoding could replace a table that is right with one that is not.
     FileGroup.OTHER: 12,
 }
@@ -38,6 +43,17 @@ LAST_CHANGED: Final[Mapping[FileGroup, int]] = {
 
 A change for rare cases is left out, because it would renew every result. ``CHANGELOG.md`` says what those lack.
 """
+
+_EXTENSIONS: Final[Mapping[FileGroup, str]] = {
+    FileGroup.PDF_OR_IMAGE: "bmp gif heic heif jpeg jpg pdf png tif tiff webp",
+    FileGroup.DOCX_OR_SLIDES: "docm docx dotm dotx odp pot potm potx pps ppsx ppt pptm pptx",
+    FileGroup.OTHER_OFFICE: "doc dot fodp fods fodt odt ott rtf xml",
+    FileGroup.WEB_OR_MAIL: "eml epub htm html mbox mht mhtml msg xhtml",
+    FileGroup.OTHER: "csv markdown md ods tsv txt xls xlsb xlsm xlsx",
+}
+_GROUP_BY_EXTENSION: Final = {name: group for group, names in _EXTENSIONS.items() for name in names.split()}
+_KNOWN_BY_NAME: Final = frozenset({FileGroup.OTHER_OFFICE, FileGroup.WEB_OR_MAIL})
+"""A count does not set all of their files apart. For example, a mail can count as text, and a DOC file as DOCX."""
 
 
 def local_version_of(job: JobRow) -> int | None:
@@ -58,12 +74,11 @@ def has_earlier_version(job: JobRow) -> bool:
 
 def last_change_for(filename: str) -> int:
     """The version from which on a local result is current, as far as only its file's name tells."""
-    groups = (group for group in LAST_CHANGED if group is not FileGroup.OLD_WORD or _has_old_word_name(filename))
-    return max(LAST_CHANGED[group] for group in groups)
-
-
-def _has_old_word_name(filename: str) -> bool:
-    return extension(filename) in {"doc", "dot"}
+    named = _GROUP_BY_EXTENSION.get(extension(filename))
+    if named is None:
+        return max(LAST_CHANGED.values())
+    # A file may be misnamed, but seldom enough that not every PDF is checked when only mail has changed.
+    return max(LAST_CHANGED[group] for group in FileGroup if group is named or group not in _KNOWN_BY_NAME)
 
 
 def _has_pages_before(job: JobRow, version: int) -> bool:
@@ -75,6 +90,10 @@ def _file_group(job: JobRow) -> FileGroup:
     is_counted_exactly = job.pages is not None and not job.pages_guessed
     if is_counted_exactly:
         return FileGroup.PDF_OR_IMAGE
+    named = _GROUP_BY_EXTENSION.get(extension(job.document.filename))
+    if named in _KNOWN_BY_NAME:
+        return named
     if is_word_or_slides(job):
-        return FileGroup.OLD_WORD if _has_old_word_name(job.document.filename) else FileGroup.WORD_OR_SLIDES
-    return FileGroup.OTHER
+        return FileGroup.DOCX_OR_SLIDES if named is FileGroup.DOCX_OR_SLIDES else FileGroup.OTHER_OFFICE
+    is_web_or_mail = job.page_count is not None and job.page_count.get("kind") in {"html", ENCODED_TEXT}
+    return FileGroup.WEB_OR_MAIL if is_web_or_mail else FileGroup.OTHER

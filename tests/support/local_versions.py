@@ -10,5 +10,5 @@ WORD_CHANGED = 7
 
 def with_older_changes(test):
     """Run a test as if PDFs had last changed in `PDF_CHANGED`, and Word files and slides in `WORD_CHANGED`."""
-    versions = {FileGroup.PDF_OR_IMAGE: PDF_CHANGED, FileGroup.WORD_OR_SLIDES: WORD_CHANGED}
+    versions = {FileGroup.PDF_OR_IMAGE: PDF_CHANGED, FileGroup.DOCX_OR_SLIDES: WORD_CHANGED}
     return mock.patch.dict(LAST_CHANGED, versions)(test)

@@ -26,6 +26,8 @@ from tests.support.samples.routed_files import presentation, word_pages, workboo
 
 RELEASED_VERSIONS = (1, 2, 3)
 OTHER_CHANGED = LAST_CHANGED[FileGroup.OTHER]
+OFFICE_CHANGED = LAST_CHANGED[FileGroup.OTHER_OFFICE]
+WEB_CHANGED = LAST_CHANGED[FileGroup.WEB_OR_MAIL]
 WRONG = "speciWc"
 CACHED = ("cached", "table")
 WEB_PAGE = b"<html><p>The rent is due.</p></html>"
@@ -155,12 +157,16 @@ def test_fallback_pages_that_a_retry_renews_without_verification_have_the_warnin
         ("a.pdf", lambda: mixed_pdf("pp"), PDF_CHANGED),
         ("a.docx", lambda: word_pages("The rent"), WORD_CHANGED),
         ("a.pptx", lambda: saved(presentation()), WORD_CHANGED),
-        ("a.DOC", lambda: doc_with_margins("The rent", {"header": "Draft"}), LAST_CHANGED[FileGroup.OLD_WORD]),
+        ("a.DOC", lambda: doc_with_margins("The rent", {"header": "Draft"}), OFFICE_CHANGED),
+        ("a.rtf", lambda: b"\r\n{\\rtf1 The rent}", OFFICE_CHANGED),
+        ("download", lambda: b"{\\rtf1 The rent}", OFFICE_CHANGED),
+        ("a.eml", lambda: b"Subject: Rent\n\nThe rent\n", WEB_CHANGED),
+        ("a.csv", lambda: b"Rent,450\nDeposit,900\n", OTHER_CHANGED),
         ("a.xlsx", lambda: saved(workbook([1, 2])), OTHER_CHANGED),
-        ("a.html", lambda: WEB_PAGE, OTHER_CHANGED),
+        ("a.html", lambda: WEB_PAGE, WEB_CHANGED),
         ("web.xls", lambda: WEB_PAGE, OTHER_CHANGED),
-        ("web.doc", lambda: WEB_PAGE, OTHER_CHANGED),
-        ("web.pdf", lambda: WEB_PAGE, OTHER_CHANGED),
+        ("web.doc", lambda: WEB_PAGE, OFFICE_CHANGED),
+        ("web.pdf", lambda: WEB_PAGE, WEB_CHANGED),
     ],
 )
 @with_older_changes
@@ -204,7 +210,8 @@ def test_every_caller_may_retry_a_current_result_of_an_earlier_version(site, ask
 
 
 @pytest.mark.parametrize(
-    ("name", "make", "is_outdated"), [("a.pdf", lambda: mixed_pdf("p"), True), ("a.html", lambda: WEB_PAGE, False)]
+    ("name", "make", "is_outdated"),
+    [("a.pdf", lambda: mixed_pdf("p"), True), ("a.xlsx", lambda: saved(workbook([1, 2])), False)],
 )
 def test_a_result_of_version_12_can_be_retried_whether_outdated_or_not(site, name, make, is_outdated):
     site.world.mode = Mode.LOCAL
