@@ -35,7 +35,7 @@ def test_a_mistyped_cost_is_listed_and_corrected_without_a_new_explanation(visit
 
 def test_a_cost_that_is_entered_by_hand_leaves_the_advice_about_a_wrong_price(visit, empty):
     budgets(NOON)
-    unreported = drifted(NOON - timedelta(hours=2), DriftKind.NEVER_REPORTED, 30, None, tier="agentic")
+    unreported = drifted(NOON - timedelta(minutes=30), DriftKind.NEVER_REPORTED, 30, None, tier="agentic")
     Attempt.update(parsed_pages=3, page_price=10_000).where(Attempt.attempt_id == unreported.attempt_id).execute()
     for pages in (1, 2):
         overbilled(NOON - timedelta(hours=1), pages=pages)
