@@ -63,7 +63,7 @@ def _bills_by_price(reach: Reach) -> dict[tuple[str, int, int], list[Any]]:
 
 
 def _last_billed_as_expected(tier: str, page_price: int, since: datetime, reach: Reach) -> datetime | None:
-    # A cost that an admin entered is settled when it is typed, however old its bill is.
+    # A cost that an admin entered is not the provider's word, and may only repeat the expected amount.
     entered_by_hand = Drift.select().where(Drift.attempt == Attempt.attempt_id, Drift.explained_by.is_null(False))
     query = within(Attempt.select(Attempt.settled_at).join(Job), reach).where(
         Attempt.settled_at > since,
