@@ -1,5 +1,6 @@
 """``POST /v1/deletions``, messages for deleted and blocked ids, and the events about deletions."""
 
+import asyncio
 import json
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
@@ -23,7 +24,7 @@ from models.admin.audit_log import ChangeKind, list_changes
 from models.admin.tokens import TokenScope, create_token
 from models.db.database import close_connection
 from models.tables import Delivery, Document, Job
-from parsegate_client import Client, NotFound
+from parsegate_client import AsyncClient, Client, NotFound
 from tests.support.database import KINDS
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.serving_site import site_of
@@ -298,3 +299,11 @@ def test_python_client_deletes_and_blocks(site):
             client.delete_document(7)
         blocked = client.delete_document(7, tenant="default", block_unseen=True)
         assert (blocked.outcome, blocked.document_id, blocked.job_id) == ("blocked", "7", None)
+
+
+def test_async_client_blocks(site):
+    async def block():
+        async with AsyncClient(site.gateway.url, site.sdk.api_key) as client:
+            return await client.delete_document("a", block_unseen=True)
+
+    assert asyncio.run(block()).outcome == "blocked"
