@@ -15,6 +15,7 @@ from zoneinfo import ZoneInfo
 
 from domain.job.states import JobState
 from domain.money.prices import RateHistory
+from domain.wire.dead_letters import REFUSED_SUBMISSIONS
 from models.money.job_savings import saved_by_job
 from models.money.usage import Calendar, GroupBy, UsageFilter, usage_report
 from models.tables import Attempt, Job
@@ -46,7 +47,8 @@ class _Bill:
 
 def misreported_savings(provider: Provider, people: People, *, is_calm: bool) -> Iterator[str]:
     """Describe each saving that differs from what the direct run shows."""
-    jobs = list(Job.select().order_by(Job.created_at))
+    # The job that reports a message for a deleted document stands for no request.
+    jobs = [job for job in Job.select().order_by(Job.created_at) if job.reason not in REFUSED_SUBMISSIONS]
     saved = {job_id: saving.total / 1000 for job_id, saving in saved_by_job(jobs).items()}
     calendar = Calendar(ZoneInfo("UTC"), RateHistory([], [Decimal(1)]))
     in_usage = usage_report(GroupBy.TENANT, UsageFilter(), calendar).total.saved / 1000
