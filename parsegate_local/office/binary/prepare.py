@@ -14,7 +14,7 @@ from parsegate_local.office.binary.slides import check_old_slides, decode_ppt_sy
 from parsegate_local.office.binary.word import check_old_word
 from parsegate_local.office.binary.word_forms import fill_doc_forms
 from parsegate_local.office.binary.word_symbols import decode_doc_symbols
-from parsegate_local.office.binary.word_text import table_name
+from parsegate_local.office.binary.word_text import has_piece_table, table_name
 from parsegate_local.office.binary.word_unseen import erase_unseen_text
 from parsegate_local.office.binary.workbook import check_xls
 from parsegate_local.office.binary.workbook_symbols import decode_xls_symbols
@@ -57,7 +57,8 @@ def prepare_old_format(data: bytes, format_name: str) -> bytes:
 def _prepare_doc(ole: olefile.OleFileIO, streams: _Streams) -> None:
     table = table_name(streams[_DOCUMENT])
     try:
-        streams[_DOCUMENT], streams[table] = erase_unseen_text(streams[_DOCUMENT], streams[table])
+        if has_piece_table(streams[_DOCUMENT]):
+            streams[_DOCUMENT], streams[table] = erase_unseen_text(streams[_DOCUMENT], streams[table])
     except LookupError, ValueError, RecursionError, struct.error:
         note_caveat(Caveat.HIDDEN_TEXT, _UNREAD_FORMATTING_WARNING)
     with suppress(Exception):

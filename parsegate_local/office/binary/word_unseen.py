@@ -16,7 +16,7 @@ from parsegate_local.office.binary.word_properties import (
     style_definitions,
     style_run_properties,
 )
-from parsegate_local.office.binary.word_text import Piece, has_piece_table, piece_modifiers, text_pieces, without_notes
+from parsegate_local.office.binary.word_text import Piece, piece_modifiers, text_pieces, without_notes
 
 _DELETED: Final = 0x0800
 """``sprmCFRMarkDel``"""
@@ -77,7 +77,7 @@ def erase_unseen_text(stream: bytes, table: bytes) -> tuple[bytes, bytes]:
 def _may_have_unseen_runs(stream: bytes, table: bytes) -> bool:
     if any(map(_SWITCHED_ON.search, format_pages(stream, table))):
         return True
-    return has_piece_table(stream) and any(piece.modifier for piece in text_pieces(stream, table))
+    return any(piece.modifier for piece in text_pieces(stream, table))
 
 
 def _write(stream: bytearray, piece: Piece, text: str) -> None:

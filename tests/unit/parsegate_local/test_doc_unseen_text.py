@@ -5,6 +5,7 @@ import struct
 import pytest
 
 from tests.support.samples.local_parsing import parse
+from tests.support.samples.office import ole
 from tests.support.samples.old_word import DELETED, HIDDEN, IN_TABLE, ROW_END, formatted_doc, style
 
 
@@ -80,3 +81,10 @@ def test_damaged_formatting_gets_a_warning_and_the_text_stays():
     struct.pack_into("<I", content, content.index(b"\xec\xa5\xc1\0") + 0xFA, 10**6)
     parsed = parse(bytes(content), "a.doc")
     assert (parsed.text, len(parsed.warnings)) == ("Text", 1)
+
+
+def test_a_file_without_tables_has_no_formatting_to_warn_of():
+    stream = bytearray(1024) + b"Text\r"
+    struct.pack_into("<H22xII44xI", stream, 0, 0xA5EC, 1024, 1029, 5)  # where its text is, and how long
+    parsed = parse(ole({"WordDocument": bytes(stream)}), "a.doc")
+    assert (parsed.text, parsed.warnings) == ("Text", ())
