@@ -87,4 +87,4 @@ def test_a_file_without_tables_has_no_formatting_to_warn_of():
     stream = bytearray(1024) + b"Text\r"
     struct.pack_into("<H22xII44xI", stream, 0, 0xA5EC, 1024, 1029, 5)  # where its text is, and how long
     parsed = parse(ole({"WordDocument": bytes(stream)}), "a.doc")
-    assert (parsed.text, parsed.warnings) == ("Text", ())
+    assert (parsed.text, len(parsed.warnings)) == ("Text", 1)  # only that of its headers
