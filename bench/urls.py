@@ -3,6 +3,7 @@
 The host runs in this process, and waits before each answer. The command uses its embedded server, in local mode.
 """
 
+import os
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -19,15 +20,22 @@ MAX_SECONDS: Final = 10
 MAX_FIRST_RUN_S: Final = 900
 
 
+def _children_cpu_s() -> float:
+    times = os.times()
+    return times.children_user + times.children_system
+
+
 def _parse(folder: Path, host: FileHost, urls: Sequence[str], outcome: str) -> dict[str, float]:
     """Run the command to its end. Every URL must have the `outcome`."""
     requests, sent_bytes, started = len(host.statuses), host.sent_bytes, time.monotonic()
+    cpu_s = _children_cpu_s()
     settings = {"PARSEGATE_PRIVATE_HOSTS": "127.0.0.1"}
     with Program("parse", *urls, "-o", "out", "--mode", "local", folder=folder, environment=settings) as program:
         if program.wait(MAX_FIRST_RUN_S) or f"{len(urls)} {outcome}." not in program.output:
             raise RuntimeError(program.output)
     return {
         "seconds": time.monotonic() - started,
+        "cpu_s": _children_cpu_s() - cpu_s,
         "requests": len(host.statuses) - requests,
         "bytes": host.sent_bytes - sent_bytes,
     }
@@ -48,11 +56,12 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
     downloaded = sum(one["bytes"] for one in later)
     return Table(
         "urls",
-        ["Run", "Seconds", "Requests", "Bytes downloaded"],
+        ["Run", "Seconds", "CPU seconds", "Requests", "Bytes downloaded"],
         [
             [
                 label,
                 Spread.of(one["seconds"] for one in runs).shown(1),
+                Spread.of(one["cpu_s"] for one in runs).shown(1),
                 f"{max(one['requests'] for one in runs):,}",
                 f"{max(one['bytes'] for one in runs):,}",
             ]
