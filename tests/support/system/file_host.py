@@ -5,6 +5,7 @@ import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Self
 
@@ -67,7 +68,7 @@ class FileHost:
         self._server = _Server(("127.0.0.1", 0), Handler)
         self.url = f"http://127.0.0.1:{self._server.server_port}"
 
-    def _answer(self, path, headers) -> Answer:
+    def _answer(self, path: str, headers: Message) -> Answer:
         with self._lock:
             self._open += 1
             self.max_at_once = max(self.max_at_once, self._open)
@@ -91,7 +92,7 @@ class FileHost:
         self._server.server_close()
 
 
-def _is_known(answer: Answer, headers) -> bool:
+def _is_known(answer: Answer, headers: Message) -> bool:
     if "If-None-Match" in headers:
         return headers["If-None-Match"] == answer.headers.get("ETag")
     return headers.get("If-Modified-Since", "") == answer.headers.get("Last-Modified")
