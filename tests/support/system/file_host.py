@@ -22,7 +22,7 @@ class Answer:
 def stored(body: bytes | str, media_type: str = "text/plain", **headers: str | None) -> Answer:
     """A file with a strong ETag. A header's name has ``_`` for ``-``, and None leaves it out."""
     raw = body.encode() if isinstance(body, str) else body
-    fields = {"Content-Type": media_type, "ETag": f'"{hashlib.sha256(raw).hexdigest()}"'}
+    fields: dict[str, str | None] = {"Content-Type": media_type, "ETag": f'"{hashlib.sha256(raw).hexdigest()}"'}
     fields |= {name.replace("_", "-"): value for name, value in headers.items()}
     return Answer(raw, {name: value for name, value in fields.items() if value is not None})
 
