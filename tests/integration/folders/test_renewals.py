@@ -366,6 +366,7 @@ def test_a_paid_run_does_not_rewrite_a_current_local_result_that_the_server_has_
     store_as_version(LAST_CHANGED[FileGroup.PDF_OR_IMAGE])
     site.delete(site.jobs())
     # On another machine, only the output folder knows the choice.
-    monkeypatch.setattr(ServerChoices, "_search", lambda *_: ())
+    monkeypatch.setattr(ServerChoices, "search", lambda *_: None)
+    monkeypatch.setattr(ServerChoices, "ask_for_results", lambda *_: None)
 
     assert ("1 unchanged." in site.run(*PARSE).output, site.jobs()) == (True, [])

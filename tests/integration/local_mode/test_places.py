@@ -296,7 +296,7 @@ def test_a_place_that_goes_before_any_run_saw_its_files_keeps_that_runs_new_file
     Path("in/hr").mkdir(parents=True)
     site.command("parse", "in/hr", "-o", "out", TAG)
     write("in/hr/wages.pdf")
-    Path("in/hr").rename("in/people")
+    os.renames("in/hr/wages.pdf", "in/people/wages.pdf")
     assert "has gone" in site.parse("--upload-local").output
 
     later = write("in/later.pdf")
