@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 from uuid import UUID
 
 import click
@@ -11,6 +11,9 @@ from domain.job.id_prefix import parse_id_prefix
 from parsegate.cli.connection import call
 from parsegate.cli.job_ids import find_jobs, single_job_id
 from parsegate_client import Client, NotFound
+
+SHOWN_DIGITS: Final = 8
+"""Lists abbreviate a job's id to this. A number of that length hardly ever starts one by chance."""
 
 
 @dataclass(frozen=True)
@@ -76,4 +79,7 @@ def _has_document(client: Client, document_id: str, tenant: str | None) -> bool:
 
 def _are_numbered_alike(given: str, jobs: Mapping[str, Mapping[str, Any] | None]) -> bool:
     """True for a number, where documents have numbers as ids. It may be one that is deleted or still queued."""
-    return given.isdecimal() and any(job is not None and job["document_id"].isdecimal() for job in jobs.values())
+    numbers = [job["document_id"] for job in jobs.values() if job is not None and job["document_id"].isdecimal()]
+    if len(given) >= SHOWN_DIGITS:
+        numbers = [number for number in numbers if len(number) == len(given)]
+    return given.isdecimal() and bool(numbers)

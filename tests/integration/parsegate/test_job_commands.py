@@ -130,6 +130,15 @@ def test_delete_refuses_an_id_that_may_be_a_jobs_or_a_documents(site):
     assert living_ids() == ["first"]
 
 
+def test_delete_takes_the_eight_digits_that_a_list_shows_unless_documents_have_such_numbers(site):
+    submit(site, "--document-id", "17", job_id="12345678-0000-4000-8000-000000000000")
+    submit(site, "--document-id", "87654320", job_id="87654321-0000-4000-8000-000000000000")
+    run(site, "jobs", "delete", "--yes", "1234", status=1)
+    run(site, "jobs", "delete", "--yes", "87654321", status=1)
+    run(site, "jobs", "delete", "--yes", "12345678")
+    assert living_ids() == ["87654320"]
+
+
 def test_delete_of_a_blocked_id_succeeds(site):
     site.http.post("/v1/deletions", json={"document_id": "late", "block_unseen": True}).raise_for_status()
     assert "blocked" in run(site, "jobs", "delete", "--yes", "late").stdout
