@@ -9,15 +9,19 @@ from uuid import UUID
 
 import pytest
 
-from domain.errors import BadSetting, WrongSchema
+from domain.errors import BadSetting, RequestConflict, WrongSchema
 from domain.job.states import JobState
+from domain.job.submission import Submission
 from models import migrations
 from models.admin.tokens import TokenScope, create_token, find_bearer, revoke_token
 from models.db.database import server_now
 from models.importing.errors import CannotImport
 from models.jobs.listing import JobFilter, list_jobs
+from models.jobs.records import accept_submission
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.money.stored_entries import store_changed_entries
+from models.outbox.service_events import ServiceEvents
+from models.storage.blocks import block_id
 from models.storage.results import read_markdown
 from models.tables import Job
 from models.trial.marker import DataSet, Marker, read_marker, write_marker
@@ -64,6 +68,16 @@ def test_the_target_finishes_the_jobs_and_reuses_their_results(move, simulator):
         assert world.stats()["jobs_created"] == 3
         store_changed_entries()
     assert len(move.in_target("SELECT DISTINCT user_key, tags FROM usage_entry")) == 1
+
+
+def test_a_blocked_id_stays_blocked(move, simulator):
+    blocked = Submission(document_id="report-v1")
+    with bound_to(move.old_url):
+        block_id(blocked, initiator="test", now=server_now(), events=ServiceEvents("test", exchange=False))
+    move.run()
+
+    with bound_to(move.url), world_of(simulator, move.new) as world, pytest.raises(RequestConflict):
+        accept_submission(blocked, initiator="test", now=world.now(), due_at=world.now())
 
 
 def test_names_are_found_after_the_move(move, simulator):
