@@ -32,6 +32,8 @@ from models.jobs.correlation import remember_labels
 from models.jobs.redo import create_retry
 from models.jobs.repeats import record_repeat
 from models.jobs.snapshot import Snapshot, get_snapshot
+from models.storage.blocks import is_blocked_by_user
+from models.storage.erasures import open_erasure
 from models.storage.placement import placing
 from models.storage.remote.urls import split_s3_url
 from models.storage.s3_sources import read_s3_source
@@ -81,6 +83,7 @@ def submit_document(context: Context, submission: Submission) -> None:
     )
     snapshot = accepted.snapshot
     job = accepted.job
+    _delete_if_blocked_by_user(context, submission)
     if job.reason == DEAD_SUBMISSION and job.replaced_by is None:
         # The job failed only because this message had been dead-lettered.
         due_at = now + LEASE
@@ -98,6 +101,25 @@ def submit_document(context: Context, submission: Submission) -> None:
         record_repeat(job, Caller.OTHER, now, submission.correlation_id)
         log.info("duplicate submission", job_id=str(job.job_id), document_id=str(submission.document_id))
     fetch_source(context, snapshot)
+
+
+def _delete_if_blocked_by_user(context: Context, submission: Submission) -> None:
+    """Delete an accepted document and raise `RequestConflict`, if its user's private token has blocked the id.
+
+    Call it once the document is committed. A block's request looks for the document after its own commit, so in a race
+    one of the two finds the other.
+    """
+    if not is_blocked_by_user(submission):
+        return
+    open_erasure(
+        submission.document_uuid,
+        initiator=SUBMITTER,
+        why="requested",
+        now=context.clock(),
+        instance=context.instance,
+        exchange=context.events.exchange,
+    )
+    raise RequestConflict(f"Document {submission.document_id} was blocked by its user.")
 
 
 def _is_source_corrected(context: Context, job: Job) -> bool:

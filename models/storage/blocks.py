@@ -5,10 +5,12 @@ A block is a tombstone without a job or an erasure. It holds only the hashes of 
 
 from datetime import datetime
 
+from domain.ids import NO_USER
 from domain.job.submission import Submission, raw_path
 from models.admin.audit_log import ChangeKind
 from models.db.compiled_queries import create_once
 from models.db.database import transaction
+from models.jobs.records import is_deleted, latest_job
 from models.outbox.service_events import ServiceEvents
 from models.storage.deletion_notices import DeletedDocument, announce_deletion
 from models.storage.erasures import DELETED_FILENAME
@@ -42,3 +44,14 @@ def block_id(named: Submission, *, initiator: str, now: datetime, events: Servic
             announce_deletion(
                 blocked, ChangeKind.DOCUMENT_BLOCKED, initiator=initiator, why="requested", now=now, events=events
             )
+
+
+def is_blocked_by_user(message: Submission) -> bool:
+    """Whether a private token of the message's user has blocked its id.
+
+    Such a block has a private id, so that it binds no other user. The message's own id therefore does not meet it.
+    """
+    if message.user_id == NO_USER:
+        return False
+    private_uuid = message.as_private(has_private_id=True).document_uuid
+    return is_deleted(private_uuid) and latest_job(private_uuid) is None

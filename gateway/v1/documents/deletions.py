@@ -1,5 +1,6 @@
 """``POST /v1/deletions``: delete a document by the caller's own id, even before it has arrived."""
 
+from collections.abc import Sequence
 from typing import Final, Literal
 
 import falcon.asgi
@@ -20,7 +21,8 @@ from gateway.v1.documents.erasure import Eraser, ErasureResponse
 from gateway.v1.documents.submission import SubmissionValidator
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, TokenScope
-from models.jobs.records import find_document, latest_job, with_known_id
+from models.jobs.records import find_document, latest_job
+from models.jobs.refusals import find_refusals
 from models.outbox.service_events import ServiceEvents
 from models.storage.blocks import block_id
 from models.tables import Document, Job
@@ -85,26 +87,33 @@ class Deletions(Resource):
         if misplaced := req.params.keys() & DeletionRequest.model_fields.keys():
             raise RequestRejected(f"Send {min(misplaced)} in the request body, not in the query.")
         named = self._validator.validate(req, {"document_id": request.document_id, "tenant": request.tenant})
-        job = await run_in(self._pool, self._find_or_block, named, bearer_of(req), request)
+        job, refusals = await run_in(self._pool, self._find_or_block, named, bearer_of(req), request)
+        for refusal in refusals:
+            await self._eraser.delete(req, refusal.job_id)
         if job is None:
             resp.media = BlockedResponse(outcome="blocked", document_id=named.document_id)
         else:
             erasure = await self._eraser.delete(req, job.job_id)
             resp.media = DeletedResponse(outcome="deleted", **dict(erasure))
 
-    def _find_or_block(self, named: Submission, bearer: Bearer, request: DeletionRequest) -> Job | None:
-        """Return the latest job of the named document, or None if its id is blocked."""
-        named = with_known_id(named)
-        document = _find_own(named, bearer)
-        if document is None:
+    def _find_or_block(
+        self, named: Submission, bearer: Bearer, request: DeletionRequest
+    ) -> tuple[Job | None, Sequence[Job]]:
+        """Return the named document's latest job, or None if its id is blocked, and the refusals that show the id."""
+        documents = _find_own(named, bearer)
+        if not documents:
             check_exists(named.tenant)
             if request.block_unseen:
                 self._block(named, bearer)
-                document = _find_own(named, bearer)  # A worker may have been first.
-        if document is None:
-            missing = f"Document {str(named.document_id)!r} not found in the tenant {named.tenant!r}."
-            raise NotFound(f"{missing} Check the id and the tenant.")
-        return latest_job(document.document_id)
+                documents = _find_own(named, bearer)  # A worker may have been first.
+        refusals = find_refusals(named.document_id, bearer.reach.narrowed_to(named.tenant))
+        if documents:
+            jobs = (latest_job(document.document_id) for document in documents)
+            return next(filter(None, jobs), None), refusals
+        if refusals:
+            return refusals[0], refusals[1:]
+        missing = f"Document {str(named.document_id)!r} not found in the tenant {named.tenant!r}."
+        raise NotFound(f"{missing} Check the id and the tenant.")
 
     def _block(self, named: Submission, bearer: Bearer) -> None:
         if bearer.user_id is not None and not bearer.is_private:
@@ -119,10 +128,12 @@ class Deletions(Resource):
         block_id(named, initiator=bearer.name, now=now, events=events)
 
 
-def _find_own(named: Submission, bearer: Bearer) -> Document | None:
-    """Return the named document or block, if it is in the named tenant and the token can see it."""
-    document = find_document(named.document_uuid)
+def _find_own(named: Submission, bearer: Bearer) -> list[Document]:
+    """Return the named document or block, if it is in the named tenant and the token can see it.
+
+    A private token's id may name a second one, which a message or another kind of token submitted for its user.
+    """
+    names = [named, named.as_private(has_private_id=False)] if named.is_private else [named]
+    documents = filter(None, (find_document(name.document_uuid) for name in names))
     reach = bearer.reach.narrowed_to(named.tenant)
-    if document is None or not reach.covers(document.tenant, document.user_id):
-        return None
-    return document
+    return [document for document in documents if reach.covers(document.tenant, document.user_id)]

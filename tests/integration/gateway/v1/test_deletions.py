@@ -23,6 +23,7 @@ from gateway.v1.admin.dead_letters import LetterSummary, estimate_replay
 from models.admin.audit_log import ChangeKind, list_changes
 from models.admin.tokens import TokenScope, create_token
 from models.db.database import close_connection
+from models.jobs import records
 from models.tables import Delivery, Document, Job
 from parsegate_client import AsyncClient, Client, NotFound
 from tests.support.database import KINDS
@@ -172,9 +173,35 @@ def test_message_that_conflicts_with_a_living_document_still_becomes_a_dead_lett
         site.world.handle(message(site, "a", tier="fast"))
 
 
+def refuse(site, document_id, **fields):
+    body = message(site, document_id, priority="high", **fields).encode()
+    assert fail_dead_submission(site.world.services, DeadLetter("submit", body, "r", site.world.now(), {}))
+
+
+@pytest.mark.parametrize(
+    ("is_corrected", "block_unseen", "outcome"),
+    [(True, False, "deleted"), (False, False, "deleted"), (False, True, "blocked")],
+)
+def test_deletion_includes_the_failed_job_of_a_malformed_message(site, is_corrected, block_unseen, outcome):
+    refuse(site, "a", metadata={"a": SECRET})
+    if is_corrected:
+        parse(site, "a")
+    for _ in range(2):
+        assert delete(site, "a", block_unseen=block_unseen).json()["outcome"] == outcome
+    assert living_ids() == []
+    assert [document.metadata for document in Document.select()] == [None] * Document.select().count()
+
+
+def test_deletion_leaves_the_refusals_of_other_users_and_tenants(site):
+    refuse(site, "a", user_id="ann")
+    refuse(site, "a", user_id="bob", tenant="acme")
+    assert delete(site, "a", token(site, user_id="bob")).status_code == 404
+    delete(site, "a", token(site, TokenScope.ADMIN)).raise_for_status()
+    assert [document.tenant for document in Document.select().where(Document.deleted_at.is_null())] == ["acme"]
+
+
 def test_deleting_a_refusal_does_not_announce_the_document_that_has_its_id(site):
-    body = message(site, "a", priority="high").encode()
-    fail_dead_submission(site.world.services, DeadLetter("submit", body, "r", site.world.now(), {}))
+    refuse(site, "a")
     refusal = Job.get()
     parse(site, "a")
     site.http.delete(f"/v1/documents/{refusal.job_id}").raise_for_status()
@@ -222,6 +249,45 @@ def test_private_token_deletes_and_blocks_only_its_own_ids(site):
         ("default", "a", "bob"),
         ("default", "from-a-message", "ann"),
     ]
+
+
+def test_private_tokens_block_stops_only_its_own_users_message(site):
+    ann = token(site, user_id="ann", is_private=True)
+    for document_id in ("a", "b"):
+        assert delete(site, document_id, ann, block_unseen=True).json()["outcome"] == "blocked"
+    for _ in range(2):
+        site.world.handle(message(site, "a", user_id="ann", metadata={"a": SECRET}))
+    assert sorted(data["reason"] for data in events(site, "document.failed")) == ["cancelled", "order_conflict"]
+    assert (site.world.stats()["jobs_created"], site.gateway.files()) == (0, set())
+    site.world.ahead += timedelta(minutes=5)
+    events(site, "deletion.requested")
+    assert traces_in_database(site.database_url, SECRET) == []
+
+    assert parse(site, "b", user_id="bob").state == JobState.COMPLETED
+    assert parse(site, "a", user_id="ann", tenant="acme").state == JobState.COMPLETED
+    assert delete(site, "b", ann).json()["outcome"] == "blocked"
+    assert {"a", "b"} <= set(living_ids())
+
+
+def test_private_tokens_block_stops_a_message_that_a_worker_is_just_accepting(site, monkeypatch):
+    ann, accept = token(site, user_id="ann", is_private=True), records.accept_submission
+
+    def block_and_accept(*arguments, **options):
+        monkeypatch.setattr(records, "accept_submission", accept)
+        delete(site, "a", ann, block_unseen=True).raise_for_status()
+        return accept(*arguments, **options)
+
+    monkeypatch.setattr(records, "accept_submission", block_and_accept)
+    site.world.handle(message(site, "a", user_id="ann"))
+    site.world.drain()
+    assert ("a" in living_ids(), site.world.stats()["jobs_created"]) == (False, 0)
+
+
+def test_private_tokens_block_does_not_hide_a_document_that_was_uploaded_for_its_user(site):
+    ann = token(site, user_id="ann", is_private=True)
+    delete(site, "a", ann, block_unseen=True).raise_for_status()
+    upload(site, "a", token(site, user_id="ann")).raise_for_status()
+    assert (delete(site, "a", ann).json()["outcome"], living_ids()) == ("deleted", [])
 
 
 def test_retention_is_not_announced_but_a_later_deletion_is(site):
