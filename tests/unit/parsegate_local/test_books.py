@@ -9,7 +9,7 @@ from tests.support.samples.web_files import epub
 XHTML = "application/xhtml+xml"
 
 
-def book(chapters, files=None, title="Soups"):
+def book(chapters, files=None, title="Soups", start=""):
     """`chapters` maps each listed name to its media type. By default, each chapter's text is its name."""
     items = "".join(f'<item id="{name}" href="{name}" media-type="{kind}"/>' for name, kind in chapters.items())
     spine = "".join(f'<itemref idref="{name}"/>' for name in chapters)
@@ -20,8 +20,8 @@ def book(chapters, files=None, title="Soups"):
             "mimetype": "application/epub+zip",
             "META-INF/container.xml": '<container><rootfiles><rootfile full-path="a.pdf" media-type="application/pdf"/>'
             '<rootfile full-path="a.opf"/></rootfiles></container>',
-            "a.opf": f'<package xmlns:dc="http://purl.org/dc/elements/1.1/"><metadata><dc:title>{title}</dc:title>'
-            f"</metadata><manifest>{items}</manifest><spine>{spine}</spine></package>",
+            "a.opf": f'{start}<package xmlns:dc="http://purl.org/dc/elements/1.1/"><metadata>'
+            f"<dc:title>{title}</dc:title></metadata><manifest>{items}</manifest><spine>{spine}</spine></package>",
             **files,
         }
     )
@@ -52,6 +52,19 @@ def test_neighbouring_blocks_get_lines_of_their_own(body):
 @pytest.mark.parametrize("body", ["<p>Salt & pepper</p>", "<p>Salt <b>&amp; pepper</p>", "<p>Salt<br>&amp; pepper"])
 def test_a_chapter_that_is_not_well_formed_is_read(body):
     assert read(body).text.split() == ["Salt", "&", "pepper"]
+
+
+@pytest.mark.parametrize(
+    ("start", "title"),
+    [
+        ('\n<?xml version="1.0"?>', "Salt &amp; pepper"),
+        ('<?xml version="1.0" encoding="GBK"?>', "<![CDATA[Salt & pepper]]>"),
+        ("", "Salt&nbsp;&amp; pepper"),
+        ("", "Salt & pepper"),
+    ],
+)
+def test_a_list_of_chapters_that_is_not_well_formed_is_read(start, title):
+    assert parse(book({"a": XHTML}, title=title, start=start), "a.epub").text == "Salt & pepper\n\na"
 
 
 def test_named_characters_are_decoded():
