@@ -48,9 +48,11 @@ _XML_WORKBOOK: Final = re.compile(r"<(?:\w+:)?Workbook\s[^<>]*urn:schemas-micros
 _WORD_XML: Final = re.compile(r"<(?:w:wordDocument|pkg:package)[\s>]")
 _FLAT_OPENDOCUMENT: Final = re.compile(r"<office:document\s")
 _FLAT_OFFICE: Final = re.compile(
-    r"(?:<\?.*?\?>\s*|<!--.*?-->\s*|<!DOCTYPE[^<>]*>\s*)*+<(?:w:wordDocument|pkg:package|office:document)\s", re.S
+    r"(?:<\?.*?\?>\s*|<!--.*?-->\s*|<!DOCTYPE[^<>]*>\s*)*+<(?:w:wordDocument|pkg:package|office:document)\s"
+    r"[^<>]*(?:urn:oasis:names:tc:opendocument:|http://schemas\.microsoft\.com/office/)",
+    re.S,
 )
-"""One of those as the root. A stylesheet that writes such a document has it further inside."""
+"""One of those as the root, with its namespace. A stylesheet that writes such a document has it further inside."""
 _RTF: Final = re.compile(r"[\s\0]*+\{\\rtf")
 _RTF_AFTER_OTHER_BYTES: Final = re.compile(r"[^{]{0,4096}+\{\\rtf1?\s*[\\{]")
 """Such as the headers of a download. Only the name tells this from a text that quotes RTF."""
@@ -76,7 +78,8 @@ def text_kind(content: BinaryIO, filename: str, kind: FileKind) -> TextKind:
         return "rtf"
     if kind == "unknown":
         return kind
-    if _FLAT_OFFICE.match(head):
+    # Routing would otherwise pay for a text file of which the provider returns only the source.
+    if suffix != ".txt" and _FLAT_OFFICE.match(head):
         return "flat_office"
     if head.startswith("<") and (workbook := _XML_WORKBOOK.search(head)):
         # Excel's web pages embed such an element.

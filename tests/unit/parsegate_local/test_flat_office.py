@@ -1,12 +1,16 @@
 """A document that is one XML file gives the result of its zipped form."""
 
+import io
+
 import pytest
 
 from domain.errors import DocumentRefused
+from parsegate_local.classifier.files.verdict import classify_file
 from tests.support.samples.local_parsing import parse
 from tests.support.samples.office_xml import ODF, W, links, opendocument, run
 
 DECLARATION = '<?xml version="1.0" encoding="UTF-8"?>\n'
+PKG = 'xmlns:pkg="http://schemas.microsoft.com/office/2006/xmlPackage"'
 NOTICE = '<text:h text:outline-level="1">Notice</text:h><text:p>The café is shut.</text:p>'
 SHEET = (
     '<table:table table:name="Fees"><table:table-row><table:table-cell><text:p>Rent</text:p></table:table-cell>'
@@ -67,7 +71,7 @@ def test_a_word_xml_document_is_read(name):
         f'<pkg:part pkg:name="{part}"><pkg:xmlData>{xml}</pkg:xmlData></pkg:part>' for part, xml in parts.items()
     )
     picture = '<pkg:part pkg:name="/word/media/a.png"><pkg:binaryData>AAAA</pkg:binaryData></pkg:part>'
-    assert parse(f'{DECLARATION}<pkg:package xmlns:pkg="p">{listed}{picture}</pkg:package>', name).text == "Notice"
+    assert parse(f"{DECLARATION}<pkg:package {PKG}>{listed}{picture}</pkg:package>", name).text == "Notice"
 
 
 def test_word_2003_xml_keeps_its_headings_lists_links_notes_and_margins():
@@ -99,8 +103,20 @@ def test_a_stylesheet_that_writes_such_a_document_stays_source():
     assert parse(source, "a.xml").text == source
 
 
+@pytest.mark.parametrize("root", ["pkg:package", "office:document", "w:wordDocument"])
+def test_other_xml_with_such_a_root_stays_source(root):
+    source = f'<{root} xmlns:{root.partition(":")[0]}="urn:example:shipping"><weight>4 kg</weight></{root}>'
+    assert parse(source, "a.xml").text == source
+
+
+def test_source_that_is_named_as_text_is_not_bought():
+    source = flat("text", NOTICE)
+    assert parse(source, "a.txt").text == source
+    assert classify_file(io.BytesIO(source.encode()), "a.txt").file_reason == "plain_text"
+
+
 @pytest.mark.parametrize(
-    "content", [flat("text", NOTICE)[:-30], '<!DOCTYPE a><w:wordDocument xmlns:w="w"/>', '<pkg:package xmlns:pkg="p"/>']
+    "content", [flat("text", NOTICE)[:-30], word_2003("").replace("w:body", "w:other"), f"<pkg:package {PKG}/>"]
 )
 def test_a_damaged_file_is_refused(content):
     with pytest.raises(DocumentRefused) as refusal:
