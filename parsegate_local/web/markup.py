@@ -17,7 +17,7 @@ FORMULA_SCRIPT: Final = re.compile(r"""<script\b[^<>]*?\stype\s*=\s*["']?math/""
 """MathJax 2 keeps the source of a formula in such a script."""
 _NOTHING: Final = "</>"
 """The parser skips this. Without it, the texts around a comment could join to form a tag or an entity."""
-_AFTER_VALUE: Final = r"""(?= [\s>] | /> | [\w:-]++=["'] )"""
+_AFTER_VALUE: Final = r"""(?= [;,]?+ [\s>] | /> | [\w:-]++=["'] )"""
 _QUOTED_VALUE: Final = "|".join(
     rf"""
     {quote} [^{quote}]*+ {quote} {_AFTER_VALUE}

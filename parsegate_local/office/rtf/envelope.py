@@ -9,7 +9,8 @@ from parsegate_local.office.rtf.fonts import escaped, group_end
 _START: Final = b"{\\rtf"
 _NOT_ASCII: Final = re.compile("[^\0-\x7f\udc80-\udcff]+")
 """Except the bytes that could not be decoded, which stay in the document's own encoding."""
-_PARAGRAPH: Final = re.compile(rb"\\pard?(?![a-z])")
+_COMMON_WORD: Final = re.compile(rb"\\(?:pard?|plain|line|tab|cell|fs[0-9]+)(?![a-z])")
+"""Control words that come with most text, and that other bytes seldom form by chance."""
 _PADDING: Final = b" \t\r\n\0\x1a"
 
 
@@ -21,7 +22,7 @@ def rtf_document(data: bytes) -> bytes:
     end = group_end(data, 1)
     rest = data[end:]
     # Some programs write a brace too many, and then go on with the document.
-    if rest.rstrip(_PADDING).endswith(b"}") or _PARAGRAPH.search(rest):
+    if rest.rstrip(_PADDING).endswith(b"}") or _COMMON_WORD.search(rest):
         end += rest.rfind(b"}") + 1 or len(rest)
     return data[:end]
 

@@ -31,10 +31,17 @@ def test_bytes_after_the_last_brace_are_no_text(after):
 
 
 @pytest.mark.parametrize(
-    "content", [rb"{\rtf1{\b One}} two\par}junk", rb"{\rtf1{\b One}} two}", rb"{\rtf1{\b One} two"]
+    "content",
+    [
+        rb"{\rtf1{\b One}} two\par}junk",
+        rb"{\rtf1{\b One}} two}",
+        rb"{\rtf1{\b One} two",
+        rb"{\rtf1{\b One}} \fs20 two",
+        rb"{\rtf1{\b One}}\tab two",
+    ],
 )
 def test_a_brace_too_many_or_too_few_loses_no_text(content):
-    assert parse(content, "a.rtf").text == "One two"
+    assert parse(content, "a.rtf").text.split() == ["One", "two"]
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

@@ -36,6 +36,8 @@ def test_a_link_with_an_unclosed_quote_keeps_its_address():
         'title="a > b""',
         'title="a > b <i>c</i>"id="d"',
         "onclick=\"if (a > b) show('<p>')\" id=a",
+        'onclick="if (a > b && c < d) show()";',
+        'title="a > b <i>c</i>", id=a',
         "title='<b>Say \"a\"</b>'",
     ],
 )
