@@ -109,7 +109,7 @@ def test_a_message_and_a_link_are_parsed_locally(site):
         assert run(site, response.json()["job_id"])["provenance"] == "mock"
 
 
-@pytest.mark.parametrize(("uploaded", "posted"), [("a.mbox", "a.eml"), ("a.doc", "a.xls")])
+@pytest.mark.parametrize(("uploaded", "posted"), [("a.mbox", "a.eml"), ("a.doc", "a.xls"), ("a.msg", "a.msg")])
 def test_both_llamacloud_apis_parse_it_when_the_budget_rejects_others(simulator, tmp_path, uploaded, posted):
     with site_of(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED="reject") as site:
         daily_budget(site, 0)
@@ -133,6 +133,18 @@ def test_ocr_repeats_share_one_job_and_get_no_notice(simulator, tmp_path, name):
             [page] = pages_of(site.ocr(inline(saved_page(), "text/plain") | {"document_name": name}))
             assert page["markdown"] == WORDS
         assert (Job.select().count(), uploads()) == (1, 0)
+
+
+@pytest.mark.parametrize("name", [None, "a.msg"])
+def test_outlook_mail_is_not_uploaded_from_an_ocr_call_or_a_link(simulator, tmp_path, name):
+    media_type = "application/vnd.ms-outlook"
+    with ocr_site(simulator, tmp_path) as site:
+        [page] = pages_of(site.ocr(inline(FILES["a.msg"], media_type) | {"document_name": name}))
+        assert WORDS in page["markdown"]
+        with RawServer(answering(reply(200, outlook.msg(), media_type))) as server:
+            link = f"http://127.0.0.1:{server.port}/{name or 'download'}"
+            job = run(site.site, site.http.post("/v1/documents", json={"source_url": link}).json()["job_id"])
+        assert (job["state"], job["is_encoded_text"], uploads()) == ("completed", True, 0)
 
 
 def test_the_source_is_bought_only_on_request_and_is_not_reused(site):

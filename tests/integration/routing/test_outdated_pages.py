@@ -78,6 +78,17 @@ def test_a_duplicate_gets_new_local_pages_and_the_old_paid_ones(site, asked, ear
     assert not is_wrong(site, job["job_id"])
 
 
+def test_a_mixed_result_of_the_previous_version_is_not_bought_again(site, asked):
+    old = run(site, routed(site, "pT"))["job_id"]
+    Job.update(local_version=LOCAL_VERSION - 1).execute()
+
+    duplicate = run(site, routed(site, "pT"))
+    renewed = run(site, retry(site, old))
+
+    assert (duplicate["state"], renewed["state"]) == ("completed", "completed")
+    assert (duplicate["credits"], renewed["credits"], asked) == (0, 0, ["2"])
+
+
 def test_a_page_that_is_no_longer_easy_is_paid_for_once(site, asked, earlier_release):
     with earlier_release(1, 2):
         run(site, routed(site, "pTT"))
