@@ -156,6 +156,29 @@ def test_the_retry_of_a_job_whose_duplicate_has_completed_is_shown_as_free(site,
     assert (site.bill, site.jobs()[0]["state"]) == (CREDITS, JobState.COMPLETED)
 
 
+@pytest.mark.parametrize("is_bulk", [False, True], ids=["one job", "selected jobs"])
+def test_a_retry_that_was_shown_as_free_is_refused_once_it_would_pay(site, page, is_bulk):
+    content = write("a.pdf")
+    job_id = site.post("a.pdf").json()["job_id"]
+    site.cancel(job_id)
+    duplicate = site.post("a.pdf").json()["job_id"]
+    site.assert_bought(content)
+    if is_bulk:
+        page.goto("/dashboard/jobs?state=cancelled")
+        page.get_by_label("Select all").check()
+        page.get_by_role("button", name="Retry selected").click()
+    else:
+        page.goto(f"/dashboard/jobs/{job_id}/retry")
+    expect(page.locator("#uploads")).to_contain_text("Nothing will be uploaded")
+
+    site.http.delete(f"/v1/documents/{duplicate}").raise_for_status()
+    page.locator(".review button").click()
+
+    expect(page.locator("main")).to_contain_text("no longer free")
+    site.finish_jobs()
+    assert site.bill == CREDITS
+
+
 @pytest.mark.parametrize("name", ["project.zip", "dump.sql.gz"])
 def test_the_refusal_of_an_archive_says_to_unpack_it(site, page, capture, name):
     Path(name).write_bytes(unknown_types()[name])

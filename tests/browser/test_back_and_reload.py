@@ -108,6 +108,15 @@ def test_another_token_does_not_see_a_kept_result(visit):
     assert "one.txt" not in page.content()
 
 
+def test_back_does_not_show_a_kept_result_after_a_logout(visit):
+    page = open_page(visit, "upload")
+    upload_with_a_skipped_file(page)
+    press(page, "Log out")
+    page.go_back()
+    expect(page.get_by_role("heading", level=1)).to_have_text("Log in")
+    assert "one.txt" not in page.content() + str(page.evaluate("history.state"))
+
+
 def test_back_leads_from_a_corrected_form_to_the_form_and_never_to_a_new_token(visit):
     visit.expected.append("status of 422")
     page = open_page(visit, "tokens/new")

@@ -10,7 +10,7 @@ from domain.job.price_fields import Fields
 from domain.money.pricing import TIERS
 from gateway.dashboard.frame import Page, redirect, single_param
 from gateway.dashboard.job_view import JOBS_PATH
-from gateway.dashboard.joblist.retries import review_context
+from gateway.dashboard.joblist.retries import REUSED, check_still_free, review_context
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.retry_offers import check_offer
 from gateway.dashboard.session import current_session, read_form
@@ -54,6 +54,8 @@ class RetryJobPage(Page):
         fields: Fields = [*query_fields(req), *form.items()]
         try:
             await self._check_offer(req, job_id, fields)
+            if REUSED in form:
+                check_still_free(await self._quotes.quote(job_id, bearer_of(req), fields=fields, only_once=True))
             job, is_repeat = await self._retry.retry(job_id, bearer_of(req), fields=fields, only_once=True)
         except RequestConflict as error:
             await self._render_review(req, resp, job_id, [], error)

@@ -19,7 +19,7 @@ from gateway.dashboard.frame import Page, single_param
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.kept_page import KEPT_PATH
 from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
-from gateway.dashboard.joblist.retries import ALREADY_RETRIED, Candidate, review_context
+from gateway.dashboard.joblist.retries import ALREADY_RETRIED, REUSED, Candidate, check_still_free, review_context
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.retry_offers import check_offer, describe_routed_pages, has_pages_to_buy
@@ -170,6 +170,8 @@ class BulkAction(Page):
                 return ActionResult(job.document.filename, job_id)
             await run_in(pool, self._check_offer, action, job)
             fields = [("upload_local", True) if action is Action.BUY else ("only_if_local", value == LOCAL)]
+            if value == REUSED:
+                check_still_free(await self._quotes.quote(job_id, bearer, fields=fields, only_once=True))
             retry, is_repeat = await self._retry.retry(job_id, bearer, fields=fields, only_once=True)
         except ITEM_ERRORS as error:
             return _failure(job_id, job, error)

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from domain.errors import RequestConflict
 from domain.money.shared_purchases import mark_duplicates
 from domain.settings import Mode
 from gateway.dashboard.job_view import describe_message
@@ -12,6 +13,8 @@ from gateway.v1.documents.retry_quote import RetryQuote
 from models.tables import Job
 
 ALREADY_RETRIED: Final = "The job was already retried, so nothing was submitted."
+REUSED: Final = "reused"
+"""In a review's form, it marks a retry that was shown as free because its pages are already paid for."""
 
 
 @dataclass(frozen=True)
@@ -48,6 +51,15 @@ def review_context(quotes: Sequence[RetryQuote], formatter: Formatter) -> dict[s
         "fallback_notes": list(dict.fromkeys(quote.fallback_note for quote in quotes if quote.fallback_note)),
         "rate": formatter.settings.prices_at(formatter.now).rate,
     }
+
+
+def check_still_free(quote: RetryQuote) -> None:
+    """Raise `RequestConflict` if a `REUSED` retry would now pay. Its pages may have been deleted, or have expired."""
+    if quote.is_uploaded:
+        raise RequestConflict(
+            "The retry is no longer free, because the paid pages cannot be reused now. Nothing was submitted. "
+            "Start the retry again to see its price."
+        )
 
 
 def _candidate(quote: RetryQuote, formatter: Formatter, *, is_duplicate: bool) -> Candidate:
