@@ -30,7 +30,9 @@ MODES = ("real", "mock", "hybrid")
 SWITCH_NOTES = {
     "taken_jobs": "The local parser takes {jobs}.",
     "cancelled_jobs": "Cancelled {jobs} that asked for LlamaParse. To list them: parsegate jobs list --state cancelled",
-    "unbought_jobs": "Local mode left {jobs} without a paid result. To buy them, open the dashboard's Status page.",
+    "unbought_jobs": (
+        "Local mode left {jobs} without a paid result. The dashboard's Status page shows which of them can be bought."
+    ),
 }
 """What a switch did to other jobs, by the field of its response."""
 

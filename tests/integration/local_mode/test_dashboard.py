@@ -167,6 +167,35 @@ def test_a_document_that_was_tagged_after_a_switch_is_not_listed_as_unbought(sit
     assert (tagged_job["job_id"] in status, public_job["job_id"] in status) == (False, True)
 
 
+def test_the_retries_of_two_duplicates_that_were_shown_as_free_stay_free(site):
+    content = write("a.pdf")
+    job_ids = [site.post("a.pdf").json()["job_id"] for _ in range(2)]
+    for job_id in job_ids:
+        site.cancel(job_id)
+    site.post("a.pdf")
+    site.assert_bought(content)
+    review = site.send_form("jobs/bulk", do="retry", all="on").text
+    selected = dict(re.findall(r'name="(job-[^"]+)" value="(\w+)"', review))
+
+    result = site.send_form("jobs/bulk", do="retry", confirmed="yes", **selected).text
+
+    site.finish_jobs()
+    assert ("<h1>2 jobs retried" in result, site.bill) == (True, CREDITS)
+
+
+def test_the_switch_back_does_not_promise_that_a_file_which_stays_local_can_be_bought(site):
+    Path("a.json").write_text('"a"')
+    site.post("a.json")
+    site.set_mode("mock")
+    site.run_one_round()
+    site.finish_jobs()
+
+    output = site.command("mode", "set", "real").output
+
+    assert "which of them can be bought" in output
+    assert "None of them can be bought" in site.visit("service").text
+
+
 def test_documents_that_stay_local_do_not_hide_an_older_one_that_can_be_bought(site, monkeypatch):
     monkeypatch.setattr(purchase_lists, "MAX_JOBS", 2)
     write("public.pdf")
