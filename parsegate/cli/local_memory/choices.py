@@ -37,7 +37,10 @@ _UNDATED: Final = Fact(is_on=True, time_ns=0)
 
 
 class Choices:
-    """The choices that one command finds, makes and ends. Nothing else writes them. A dry run changes nothing.
+    """The choices that one command finds, makes and ends. A dry run changes nothing.
+
+    A command calls `find`, then `remember`, and after its work `end`. An output folder adds the paths that only it
+    knows to be chosen, with `record_paths` and `record_earlier_paths`.
 
     Args:
         record: the output folder's log.

@@ -19,7 +19,7 @@ SCHEMA: Final = """
     CREATE INDEX IF NOT EXISTS places_by_origin ON places (origin);
     CREATE INDEX IF NOT EXISTS folder_places ON places (key) WHERE is_folder;
     CREATE TABLE IF NOT EXISTS place_inodes (key TEXT PRIMARY KEY, time_ns INTEGER, inodes TEXT);
-    CREATE TABLE IF NOT EXISTS place_contents (key TEXT PRIMARY KEY, time_ns INTEGER, place TEXT) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS place_contents (content TEXT, place TEXT, PRIMARY KEY (content, place)) WITHOUT ROWID;
 """
 """A key is a file's hash, or an absolute path as a JSON string, since a path need not be valid UTF-8.
 
@@ -144,13 +144,17 @@ class LocalLog:
         rows = [(path_key(place.path), place.time_ns, json.dumps(place.inodes)) for place in folders]
         self._save("place_inodes", ("time_ns", "inodes"), rows)
 
-    def places_with(self, contents: Iterable[str]) -> dict[str, str]:
-        """Return the path of a place for each of the contents that `save_contents` has recorded."""
-        return {content: json.loads(key) for content, _, key in self._find("place_contents", "key", contents)}
+    def places_with(self, contents: Iterable[str]) -> list[tuple[str, str]]:
+        """Pair each of the contents with the path of each place for which `save_contents` has recorded it."""
+        return [(content, json.loads(key)) for content, key in self._find("place_contents", "content", contents)]
 
-    def save_contents(self, place: Place, contents: Iterable[str]) -> None:
-        rows = [(content, place.time_ns, path_key(place.path)) for content in contents]
-        self._save("place_contents", ("time_ns", "place"), rows)
+    def save_contents(self, place: Place, contents: Collection[str]) -> None:
+        statement = "INSERT OR IGNORE INTO place_contents SELECT value, ? FROM json_each(?)"
+        self._write(statement, path_key(place.path), json.dumps(list(contents)))
+
+    def forget_contents(self, places: Iterable[Place]) -> None:
+        keys = [path_key(place.path) for place in places]
+        self._write(f"DELETE FROM place_contents WHERE place {_AMONG}", json.dumps(keys))  # noqa: S608 - a constant
 
     def _decode(self, rows: list[Any]) -> list[Place]:
         folder_keys = [key for key, _, is_folder, *_ in rows if is_folder]

@@ -42,8 +42,12 @@ def has_mark(folder: str) -> bool:
         owner = os.lstat(os.path.join(folder, MARK)).st_uid
     except FileNotFoundError, NotADirectoryError:
         return False
-    is_shared = os.stat(folder).st_mode & _SHARED_TEMPORARY == _SHARED_TEMPORARY
-    return not is_shared or owner == os.geteuid()
+    return not is_shared_temporary(folder) or owner == os.geteuid()
+
+
+def is_shared_temporary(folder: str) -> bool:
+    """Whether a mark in a folder binds only its owner. Raises `OSError`."""
+    return os.stat(folder).st_mode & _SHARED_TEMPORARY == _SHARED_TEMPORARY
 
 
 def is_marked(path: str) -> bool:

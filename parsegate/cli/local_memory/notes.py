@@ -15,7 +15,7 @@ NEW_FILES: Final = "New files are not covered. To keep a whole folder local, run
 HAS_BECOME_LOCAL: Final = "It was made local after this command began, so it is not uploaded. Run the command again."
 MARKED_COPY: Final = (
     "It is in a marked folder, so it is not uploaded again, and its paid result does not serve this request. "
-    "To parse it locally instead, run 'parsegate local add' with it, which also keeps its copies local."
+    "To end this failure, run 'parsegate local add' with it, which keeps it and its copies local."
 )
 UPLOADED: Final = "It was uploaded to LlamaParse before, or its upload had begun. The tag does not undo that."
 NO_HOME: Final = "Parsegate cannot write to the home directory, or to XDG_STATE_HOME if that is set."

@@ -114,13 +114,7 @@ class Places:
         """Whether a file has got a mark or a place since `find` was given it. This is thread-safe."""
         if file in self._found or not file.paths:
             return False
-        now = Places(self._home, dry_run=True)
-        now._folders = merge([*self._folders.values(), *now._folders.values()])
-        now._find_in_folders([file])
-        now._find_file_places([file])
-        now._find_copies([file])
-        now._find_marked([file])
-        return bool(now._found or now.check_marks([file]))
+        return Places(self._home, dry_run=True)._covers(file, self._folders.values())
 
     def cover_copies(self, found: Mapping[File, Sequence[Place]]) -> None:
         """Make the present contents of the places that this command has `made` a part of them, wherever they are."""
@@ -164,6 +158,13 @@ class Places:
         present = (path for path in sorted(self._in_view | made) if path in made or list_names(path))
         return [self._folders[path] for path in present if not is_marked(path)]
 
+    def _covers(self, file: File, known: Iterable[Place]) -> bool:
+        """Like `find`, without its searches for moved folders and hard links, which are too slow for each job."""
+        self._folders = merge([*known, *self._folders.values()])
+        for search in (self._find_in_folders, self._find_file_places, self._find_copies, self._find_marked):
+            search([file])
+        return bool(self._found or self.check_marks([file]))
+
     def _tag_folder(self, path: str, origin: str, exclusion: Exclusion) -> Place:
         place = self._folders.get(path)
         if place is None or not place.is_on:
@@ -190,15 +191,19 @@ class Places:
         return marked
 
     def _find_copies(self, files: Collection[File]) -> None:
-        """Find the files with a content that `cover_copies` has recorded, unless its place was removed since."""
-        covered = self._home.places_with(file.content for file in files)
-        if not covered:
+        """Find the files elsewhere with a content that `cover_copies` has recorded."""
+        pairs = self._home.places_with(file.content for file in files)
+        if not pairs:
             return
-        places = merge(place for log in self._logs for place in log.places_at(set(covered.values())))
+        paths = {path for _, path in pairs}
+        places = merge(place for log in self._logs for place in log.places_at(paths))
+        covering: dict[str, list[Place]] = defaultdict(list)
+        for content, path in pairs:
+            if path in places and places[path].is_on:
+                covering[content].append(places[path])
         for file in files:
-            place = places.get(covered.get(file.content, ""))
-            if place is not None and place.is_on and file not in self._found:
-                self._found[file].append(place)
+            if file.content in covering and file not in self._found:
+                self._found[file] += covering[file.content]
 
     def _find_in_folders(self, files: Iterable[File]) -> None:
         """Compare the folders themselves, so that no link, mount or letter case hides a place."""

@@ -70,6 +70,19 @@ def test_a_file_that_was_empty_stays_local_once_it_is_filled(own_site, name, out
     own_site.assert_nothing_was_sent()
 
 
+def test_the_flag_ends_the_choice_for_an_empty_file(own_site):
+    write("in/a.pdf")
+    Path("in/notes.txt").touch()
+    own_site.parse(LOCAL)
+    own_site.parse("--upload-local")
+
+    Path("in/notes.txt").write_text("The canteen is closed.")
+    own_site.parse()
+
+    own_site.finish_jobs()
+    assert len(own_site.uploads) == 2
+
+
 @pytest.mark.parametrize("later", [("parse", "in", "-o", "other"), ("submit", "in/a.pdf")], ids=str)
 def test_an_edited_file_stays_local_for_the_token_that_chose_it(site, later):
     team = {"PARSEGATE_TOKEN": site.gateway.token(TokenScope.SUBMIT, "team")}

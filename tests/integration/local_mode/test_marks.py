@@ -153,6 +153,61 @@ def test_adding_a_folder_covers_the_copies_of_its_files(site, use_home, way):
     site.assert_nothing_was_sent()
 
 
+def test_a_copy_stays_covered_while_one_of_its_places_lasts(site):
+    write("in/a.pdf")
+    for folder in ("hr", "legal"):
+        Path(folder).mkdir()
+        shutil.copy("in/a.pdf", folder)
+        site.command("local", "add", folder)
+    site.command("local", "remove", "legal")
+
+    site.parse("--upload-local")
+
+    site.assert_nothing_was_sent()
+
+
+def test_a_folder_that_is_added_again_does_not_cover_what_has_left_it(site):
+    handbook = write("in/hr/handbook.pdf")
+    site.command("local", "add", "in/hr")
+    site.command("local", "remove", "in/hr")
+    shutil.move("in/hr/handbook.pdf", "in")
+    site.command("local", "add", "in/hr")
+
+    site.parse("--upload-local")
+
+    site.assert_bought(handbook)
+
+
+def test_adding_a_folder_does_not_tag_the_original_of_a_paid_copy(site):
+    handbook = write("in/handbook.pdf")
+    site.parse()
+    Path("in/hr").mkdir()
+    shutil.copy("in/handbook.pdf", "in/hr")
+    site.command("local", "add", "in/hr")
+    site.parse()
+
+    edited = write("in/handbook.pdf")
+    site.parse()
+
+    site.assert_bought(handbook, edited)
+
+
+def test_adding_a_folder_stops_the_waiting_job_of_a_paid_file_too(site):
+    content = write("in/hr/a.pdf")
+    site.parse()
+    with site.budget(0):
+        site.parse("--tier=agentic", status=1)
+        site.command("local", "add", "in/hr")
+
+    site.assert_bought(content)
+
+
+def test_adding_a_shared_temporary_folder_promises_nothing_for_other_users(site):
+    Path("drop").mkdir()
+    Path("drop").chmod(0o1777)
+    assert "binds only you" in site.command("local", "add", "drop").output
+
+
 def test_adding_a_file_marks_no_folder(site):
     write("in/a.pdf")
     site.command("local", "add", "in/a.pdf")

@@ -1,8 +1,10 @@
 """``parsegate local add``."""
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence, Set
 from contextlib import suppress
+from functools import partial
+from typing import Final
 
 import click
 
@@ -21,12 +23,17 @@ from parsegate.cli.local_memory.data_directories import (
 from parsegate.cli.local_memory.files import File, Spelling
 from parsegate.cli.local_memory.home import HomeLog
 from parsegate.cli.local_memory.installation import is_users_installation
-from parsegate.cli.local_memory.marks import MARK, write_mark
+from parsegate.cli.local_memory.marks import MARK, is_shared_temporary, write_mark
 from parsegate.cli.local_memory.places import Places
+from parsegate.cli.local_memory.server_choices import ServerChoices
 from parsegate.cli.local_mode import read_status
 from parsegate.cli.tables import printable
 from parsegate_client import Client
 from parsegate_client import ParsegateError as ClientError
+
+PAID_BEFORE: Final = (
+    "It was uploaded to LlamaParse before. Its copies elsewhere are not covered, unless you add the file itself."
+)
 
 
 @click.command("add")
@@ -37,7 +44,8 @@ def add_places(paths: Sequence[str]) -> None:
     This puts a file named .local-only into the folder. That mark binds every user, and travels with the folder when it
     is renamed, copied or restored. A single file gets no mark, so only your own commands remember it.
 
-    Nothing is parsed. Waiting jobs for the files no longer upload them, and their copies stay local too.
+    Nothing is parsed. Waiting jobs for the files no longer upload them, and their copies stay local too, unless
+    LlamaParse has already parsed them.
 
     Example: parsegate local add drive/hr
     """
@@ -62,7 +70,9 @@ def add_places(paths: Sequence[str]) -> None:
     places.note_contents(set(files.values()))
     names = {file.content: name for name, file in files.items()}
     list_at_home(home, names)
-    has_stopped_jobs = _stop_uploads(settings, names)
+    named_paths = {file.paths for file in named.values()}
+    below_marks = places.only_marked - {file.content for file in files.values() if file.paths in named_paths}
+    has_stopped_jobs = not names or _stop_uploads(settings, partial(_protect, names, below_marks))
     if not is_kept or not has_stopped_jobs:
         raise click.exceptions.Exit(1)
 
@@ -81,7 +91,12 @@ def _write_marks(folders: Sequence[str]) -> dict[str, OSError]:
 def _describe(path: str, problem: OSError | None, *, is_remembered: bool) -> None:
     """Say how far the protection of one path reaches."""
     if os.path.isdir(path) and problem is None:
-        click.echo(printable(f"marked    {path}: Nothing in it is uploaded, by any user, while it has {MARK}."))
+        reach = f"Nothing in it is uploaded, by any user, while it has {MARK}."
+        if is_shared_temporary(path):
+            reach = (
+                "Every user can write there, so the mark binds only you. To bind others, use a subfolder of your own."
+            )
+        click.echo(printable(f"marked    {path}: {reach}"))
         return
     cause = "A single file cannot carry a mark."
     if problem is not None:
@@ -117,39 +132,50 @@ def _read_files(paths: Sequence[str], settings: Settings) -> dict[str, File]:
     return files
 
 
-def _stop_uploads(settings: Settings, names: Mapping[str, str]) -> bool:
-    """Tag the files' documents, given the name of each content. Return whether the command's own server did."""
-    if not names:
-        return True
+def _stop_uploads(settings: Settings, protect: Callable[[Client, Note], None]) -> bool:
+    """Call `protect` for each of the user's servers. Return whether that worked for the command's own."""
     is_done = True
     try:
-        _tag_on_own_server(settings, names)
+        _tell_own_server(settings, protect)
     except (ParsegateError, ClientError) as error:
         cause = sentence(describe_error(error) if isinstance(error, ClientError) else str(error))
         _note(f"warning   Waiting jobs may still upload these files. {cause} Then run this command again.")
         is_done = False
-    tell_other_directories(settings, lambda client, note: _tag(client, names, note), _note)
+    tell_other_directories(settings, protect, _note)
     return is_done
 
 
-def _tag_on_own_server(settings: Settings, names: Mapping[str, str]) -> None:
+def _tell_own_server(settings: Settings, protect: Callable[[Client, Note], None]) -> None:
     if has_server(settings):
         with connect(settings, timeout_s=UPLOAD_TIMEOUT_S) as running:
-            _tag(running, names, _note)
+            protect(running, _note)
             hides_live_data = read_status(running)["simulator"] and is_users_installation(settings)
         if not hides_live_data:
             return
     with connecting_to_stored_data(settings) as client:
         if client is not None:
-            _tag(client, names, _note)
+            protect(client, _note)
 
 
-def _tag(client: Client, names: Mapping[str, str], note: Note) -> None:
-    is_trial = read_status(client)["simulator"]
-    documents = tag_files(names.keys(), client, note)
-    uploaded = {document["sha256"] for document in documents if document["was_uploaded"] and not is_trial}
-    for name in sorted(names[content] for content in uploaded & names.keys()):
-        note(f"warning   {name}: {notes.UPLOADED}")
+def _protect(names: Mapping[str, str], below_marks: Set[str], client: Client, note: Note) -> None:
+    """Tag the files' documents, given the name of each content.
+
+    A paid file below a mark gets no tag. It may be a copy of a public file, whose later versions a tag would keep
+    local for good, and the mark alone prevents another upload.
+    """
+    from parsegate.cli.parse.jobs.cancelling import unfinished_jobs
+    from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
+
+    server = ServerChoices(client)
+    server.ask_for_results(below_marks)
+    documents = tag_files(names.keys() - server.bought, client, note)
+    waiting = (job for job in (unfinished_jobs(client) if server.bought else ()) if not job.stays_local)
+    cancel_uploads(client, [job.job_id for job in waiting if job.raw_sha256 in server.bought], note)
+    if read_status(client)["simulator"]:
+        return
+    uploaded = {document["sha256"] for document in documents if document["was_uploaded"]} & names.keys()
+    for content in sorted(uploaded | server.bought, key=names.__getitem__):
+        note(f"warning   {names[content]}: {PAID_BEFORE if content in server.bought else notes.UPLOADED}")
 
 
 def _note(text: str) -> None:

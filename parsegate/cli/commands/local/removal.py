@@ -82,6 +82,7 @@ def _forget(named: Collection[Place], places: Mapping[str, Place], home: HomeLog
     changes = [replace(place, time_ns=end_ns + 1) for place in related if place.path not in removed]
     changes += [ended(place, end_ns) for place in removed.values()]
     home.save_places(changes)
+    home.forget_contents(removed.values())
     if home.has_failed_to_write and (output is None or any(place.is_on for place in home.places_from(origins))):
         raise StoreUnavailable(f"{NO_HOME} So your commands still remember the place.")
     for folder in [*home.output_folders(), *filter(None, [output])]:

@@ -88,7 +88,8 @@ class KeptLocal:
         if not server.mode.uploads_local or server.is_trial or server.mode.is_overtaken(server.client):
             return
         local = {*self.local_only.inputs, *self.guessed}
-        self._choices.end([item for item in self.versions if item not in local], self._lifted_guesses)
+        inputs = [item for item in (*self.versions, *self.memory.unread) if item not in local]
+        self._choices.end(inputs, self._lifted_guesses)
 
     def summarize(self, server: Server, planned: int) -> None:
         """Say what stays local, and how far that reaches. A dry run has only `planned` its local inputs."""
