@@ -167,6 +167,54 @@ def test_another_answer_is_free_and_keeps_the_text(nights, host, first, answer):
         nights.expect_unchanged(first)
 
 
+@pytest.mark.parametrize("validator", [{"ETag": '"1"'}, {"ETag": None, "Last_Modified": LONG_AGO}], ids=str)
+def test_a_file_that_is_stamped_with_the_day_is_not_paid_every_night(nights, host, validator):
+    """The host states the validator of the unstamped file, and ignores conditions."""
+
+    def stamp():
+        text = new_text()
+
+        def answer(headers):
+            del headers["If-None-Match"], headers["If-Modified-Since"]
+            return stored(text, **validator)
+
+        host.files["/a.txt"] = answer
+        return text
+
+    text = stamp()
+    nights.run()
+    nights.expect_unchanged(text)
+    for _ in range(2):
+        stamp()
+        nights.expect_not_checked(text)
+    nights.expect_followed(nights.publish())
+
+
+def test_a_download_link_that_changed_before_the_second_run_is_followed_from_its_next_change(nights, host):
+    nights.url = f"{host.url}/a?id=secret"
+    host.files["/a"] = redirect("/a.txt")
+    first = nights.publish()
+    assert nights.run().billed == 0  # Text whose URL has no extension is parsed locally.
+
+    nights.publish()
+    for _ in range(2):
+        nights.expect_not_checked(first)
+    host.files["/a"] = redirect("/unavailable.txt")
+    host.files["/unavailable.txt"] = stored("Not available.")
+    nights.expect_not_checked(first)
+    host.files["/a"] = redirect("/a.txt")
+    nights.expect_not_checked(first)
+    nights.expect_followed(nights.publish(), credits=0)
+
+
+def test_a_placeholder_for_a_named_file_is_not_followed_when_it_changes(nights, host, first):
+    host.files["/a.txt"] = redirect("/unavailable.txt")
+    for _ in range(2):
+        host.files["/unavailable.txt"] = stored(new_text())
+        nights.expect_not_checked(first)
+    nights.expect_followed(nights.publish())
+
+
 def test_a_host_that_the_command_may_not_reach_is_not_asked(nights, host, first, monkeypatch):
     monkeypatch.delenv("PARSEGATE_PRIVATE_HOSTS")
     nights.publish()

@@ -41,6 +41,7 @@ class RecordedUrl:
         host_revision: the last that was given out. It is that of `host_file`, if a run followed this.
         replaced: the earlier `Entry` as JSON, while `host_file` has no result yet.
         why_declined: why `host_file` is not parsed. The result stays until the host changes again.
+        unconfirmed: while there is no `host_file`, the last stored file that the URL redirected to.
     """
 
     source: str
@@ -51,6 +52,7 @@ class RecordedUrl:
     host_revision: int = 0
     replaced: str | None = None
     why_declined: str | None = None
+    unconfirmed: HostFile | None = None
 
     @property
     def wanted_revision(self) -> int:
@@ -78,8 +80,9 @@ class RecordedUrls:
         if not rows:
             return RecordedUrl(source)
         facts = json.loads(rows[0][0])
-        if facts["host_file"] is not None:
-            facts["host_file"] = HostFile(**facts["host_file"])
+        for name in ("host_file", "unconfirmed"):
+            if facts.get(name) is not None:
+                facts[name] = HostFile(**facts[name])
         return RecordedUrl(**facts)
 
     def save(self, url: RecordedUrl) -> None:

@@ -21,7 +21,7 @@ from parsegate.cli.parse.record.urls import HostFile, RecordedUrl
 from parsegate.cli.parse.report.progress import Report
 from parsegate.cli.parse.server.interface import Server
 from parsegate.cli.parse.urls.hosts import MAX_CONNECTIONS_PER_HOST, Hosts
-from parsegate.cli.parse.urls.stored_files import ADVICE, NotChecked, check_is_new_version
+from parsegate.cli.parse.urls.stored_files import ADVICE, NotChecked, UnconfirmedName, check_is_new_version
 
 THREADS: Final = 4 * MAX_CONNECTIONS_PER_HOST
 HAS_DOCUMENT_ID: Final = "With --document-id, the server keeps the document that it fetched first."
@@ -65,6 +65,8 @@ class UrlChanges:
             return
         with self._report.progress("Checking URLs"), closing(Hosts(self._settings)) as hosts:
             for url, answer in _ask_all(hosts, to_ask):
+                if isinstance(answer, UnconfirmedName):
+                    url.recorded.unconfirmed = answer.file
                 if isinstance(answer, NotChecked):
                     self._leave(url, str(answer))
                 else:
@@ -100,6 +102,7 @@ class UrlChanges:
             can_compare = url.sha256 is not None or recorded.host_file is not None
             recorded.why_declined = None if can_compare else UNKNOWN_BYTES
         recorded.host_file = file
+        recorded.unconfirmed = None
         if file.sha256 == url.sha256:
             restore_result(self._manifest, recorded)
         elif recorded.why_declined is not None:
@@ -134,10 +137,10 @@ def restore_result(manifest: Manifest, recorded: RecordedUrl) -> None:
 def _ask(hosts: Hosts, url: _ParsedUrl) -> HostFile:
     """Return the host's file, if it is the result's or looks like a new version of it. Raises `NotChecked`."""
     location = url.input.location
-    file = hosts.get(location, url.recorded.host_file)
+    file = hosts.get(location, url.recorded.host_file or url.recorded.unconfirmed)
     if file.sha256 == url.sha256:
         return file
-    check_is_new_version(file, url.recorded.host_file, httpx.URL(location))
+    check_is_new_version(file, url.recorded.host_file, httpx.URL(location), url.recorded.unconfirmed)
     if file.sha256 != url.recorded.host_sha256 and hosts.get(location).sha256 != file.sha256:
         raise NotChecked(f"Its host sends other bytes for each request. {ADVICE}")
     return file

@@ -5,7 +5,6 @@ import threading
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Final
 
@@ -22,14 +21,30 @@ from parsegate_local.file_types.file_kind import HEAD_BYTES
 
 MAX_CONNECTIONS_PER_HOST: Final = 6
 """As many as a browser opens."""
+MAX_UNANSWERED: Final = MAX_CONNECTIONS_PER_HOST
+"""After so many requests in a row without an answer, a run stops asking a host. Each may wait for `TIMEOUT`."""
 TIMEOUT: Final = httpx.Timeout(30.0, connect=10.0)
 TOO_MANY_REQUESTS: Final = "Its host answered HTTP 429 (too many requests), so this run stopped asking it."
 
 
-@dataclass
 class _Host:
-    permits: threading.Semaphore = field(default_factory=lambda: threading.Semaphore(MAX_CONNECTIONS_PER_HOST))
-    has_refused: bool = False
+    """Thread-safe. `why_stopped` is set once the run no longer asks the host."""
+
+    def __init__(self) -> None:
+        self.permits = threading.Semaphore(MAX_CONNECTIONS_PER_HOST)
+        self.why_stopped: str | None = None
+        self._unanswered = 0
+        self._lock = threading.Lock()
+
+    def note_answer(self) -> None:
+        with self._lock:
+            self._unanswered = 0
+
+    def note_no_answer(self, reason: str) -> None:
+        with self._lock:
+            self._unanswered += 1
+            if self._unanswered >= MAX_UNANSWERED:
+                self.why_stopped = reason
 
 
 class Hosts:
@@ -57,21 +72,31 @@ class Hosts:
 
     @contextmanager
     def _open(self, url: str, known: HostFile | None) -> Iterator[httpx.Response]:
-        """Each redirect's host has its own limit, and may have refused too."""
+        """Each redirect's host has its own limit, and the run may have stopped asking it."""
         permit = ExitStack()
+        asked: list[_Host] = []
 
         def before_hop(request: httpx.Request) -> None:
+            if asked:
+                asked[-1].note_answer()
             permit.close()
             host = self._host(request.url)
             permit.enter_context(host.permits)
-            if host.has_refused:
-                raise NotChecked(TOO_MANY_REQUESTS)
+            if host.why_stopped is not None:
+                raise NotChecked(host.why_stopped)
+            asked.append(host)
             if known is not None and address_of(request.url) == known.address:
                 request.headers.update(conditions_for(known))
 
-        with permit, open_source(url, self._http, before_hop) as response:
+        with permit, ExitStack() as download:
+            try:
+                response = download.enter_context(open_source(url, self._http, before_hop))
+            except SourceUnavailable as error:
+                asked[-1].note_no_answer(sentence(error))
+                raise
+            asked[-1].note_answer()
             if response.status_code == HTTPStatus.TOO_MANY_REQUESTS:
-                self._host(response.url).has_refused = True
+                asked[-1].why_stopped = TOO_MANY_REQUESTS
                 raise NotChecked(TOO_MANY_REQUESTS)
             yield response
 

@@ -5,6 +5,7 @@ Following one of those would replace a good result, or pay for the same text in 
 
 import hashlib
 import io
+import mimetypes
 import posixpath
 import re
 from datetime import UTC, datetime, timedelta
@@ -24,10 +25,23 @@ ADVICE: Final = "To parse what it has now, use a new output folder."
 _SENDABLE: Final = re.compile(r"[ -~]+")
 """A validator goes back to the host in a header."""
 _KINDS_BY_SUFFIX: Final = {".pdf": "pdf", ".json": "json", ".xml": "xml"}
+_PROGRAM_SUFFIXES: Final = frozenset({".php", ".asp", ".aspx", ".jsp", ".cfm"})
+"""Such a name says nothing about the file that the program sends."""
 
 
 class NotChecked(Exception):
     """A URL keeps its result, although its document may have changed. The message says why."""
+
+
+class UnconfirmedName(NotChecked):
+    """A link such as ``/download?id=3`` leads to a stored `file`, which may be the document or a placeholder."""
+
+    def __init__(self, file: HostFile) -> None:
+        super().__init__(
+            "Its host redirects to a file with other bytes, which may be a placeholder. "
+            f"The result stays until that file changes. {ADVICE}"
+        )
+        self.file = file
 
 
 def describe_answer(response: httpx.Response, head: bytes, sha256: str) -> HostFile:
@@ -59,47 +73,73 @@ def conditions_for(file: HostFile) -> dict[str, str]:
     return {name: value for name, value in headers.items() if value is not None}
 
 
-def check_is_new_version(file: HostFile, earlier: HostFile | None, url: httpx.URL) -> None:
+def check_is_new_version(
+    file: HostFile, earlier: HostFile | None, url: httpx.URL, unconfirmed: HostFile | None = None
+) -> None:
     """Raise `NotChecked` unless an answer with other bytes than the result's looks like the same stored file.
 
     Args:
         earlier: None if only the server has seen the file. The name must then be the URL's, and fit the type.
+        unconfirmed: from the last `UnconfirmedName`. A placeholder stays as it is, so a change confirms the name.
     """
+    if earlier is None and unconfirmed is not None and _is_change_of(file, unconfirmed):
+        earlier = unconfirmed
     if file.kind == "html":
         raise NotChecked(f"Its host sends a web page, which can differ without a real change. {ADVICE}")
     if file.kind == "empty":
         raise NotChecked("Its host sends an empty file.")
     if not _has_same_type(file, earlier):
         raise NotChecked(f"Its host sends another type of file, which may be an error message. {ADVICE}")
-    if not _has_same_name(file, earlier, url):
-        raise NotChecked(f"Its host sends a file with another name, which may be a placeholder. {ADVICE}")
     if file.is_no_store:
         raise NotChecked(f"Its host sends other bytes with no-store, so it may generate them each time. {ADVICE}")
     if file.etag is None and file.last_modified is None:
         raise NotChecked(
             f"Its host sends other bytes, with neither a strong ETag nor a Last-Modified that is a minute old. {ADVICE}"
         )
+    if earlier is not None and _is_stamped(file, earlier):
+        raise NotChecked(f"Its host sends other bytes for a file that it calls unchanged. {ADVICE}")
+    _check_name(file, earlier, url)
+
+
+def _is_change_of(file: HostFile, earlier: HostFile) -> bool:
+    return file.name == earlier.name and file.sha256 != earlier.sha256
+
+
+def _is_stamped(file: HostFile, earlier: HostFile) -> bool:
+    """Whether only the bytes differ. A stamp of the day or the second passes the comparison of two requests."""
+    is_same_version = file.address == earlier.address and conditions_for(file) == conditions_for(earlier)
+    return is_same_version and file.sha256 != earlier.sha256
 
 
 def _has_same_type(file: HostFile, earlier: HostFile | None) -> bool:
     if earlier is not None:
         # Only its label tells one kind of plain text from another.
         return file.kind == earlier.kind and (file.kind != "text" or file.media_type == earlier.media_type)
-    suffix = file_suffix(file.name)
+    return _fits_name(file.kind, file.name)
+
+
+def _fits_name(kind: str, name: str) -> bool:
+    suffix = file_suffix(name)
     if suffix in _KINDS_BY_SUFFIX:
-        return file.kind == _KINDS_BY_SUFFIX[suffix]
-    if file.kind == "text":
-        return has_text_name(file.name)
-    return file.kind not in {"json", "xml"}
+        return kind == _KINDS_BY_SUFFIX[suffix]
+    if has_text_name(name) and suffix not in _PROGRAM_SUFFIXES:
+        return kind == "text"
+    if kind in {"image", "tiff"}:
+        return (mimetypes.guess_file_type(name)[0] or "").startswith("image/")
+    if kind == "pdf":
+        return not has_document_extension(name)
+    return kind not in {"text", "json", "xml"}
 
 
-def _has_same_name(file: HostFile, earlier: HostFile | None, url: httpx.URL) -> bool:
-    if earlier is not None:
-        return file.name == earlier.name
-    name = _name_in(url)
-    is_redirected = file.address != address_of(url)
-    # An address such as /download?id=3 leaves the name to a header.
-    return file.name == name or not (is_redirected or has_document_extension(name))
+def _check_name(file: HostFile, earlier: HostFile | None, url: httpx.URL) -> None:
+    name = _name_in(url) if earlier is None else earlier.name
+    if file.name == name:
+        return
+    if earlier is not None or has_document_extension(name):
+        raise NotChecked(f"Its host sends a file with another name, which may be a placeholder. {ADVICE}")
+    # An address such as /download?id=3 leaves the name to a header, or to a redirect.
+    if file.address != address_of(url):
+        raise UnconfirmedName(file)
 
 
 def _kind(head: bytes, media_type: str) -> str:
