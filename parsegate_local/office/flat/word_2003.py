@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement
 
+from parsegate_local.office.forms import note_unread_form
 from parsegate_local.office.package import (
     RELATIONSHIP_TYPES,
     Package,
@@ -50,6 +51,8 @@ _NUMERALS: Final = {
 _CHANGES: Final = {"Word.Insertion": "w:ins", "Word.Deletion": "w:del"}
 _MARGINS: Final = {"w:hdr": "header", "w:ftr": "footer"}
 _NOTES: Final = ("footnote", "endnote")
+_FORM_FIELDS: Final = ("FORMCHECKBOX", "FORMDROPDOWN")
+"""Their state is stored as binary data, which is not read."""
 
 
 def word_2003_package(root: Element) -> Package:
@@ -58,6 +61,8 @@ def word_2003_package(root: Element) -> Package:
     body = child(root, "body")
     if body is None:
         raise ValueError("the document has no body")
+    if any((code.text or "").lstrip().startswith(_FORM_FIELDS) for code in descendants(body, "instrText")):
+        note_unread_form()
     writer = _PartWriter(namespaces(root) | _NAMESPACES)
     for kind, section in (("styles", "styles"), ("numbering", "lists"), ("settings", "docPr")):
         if (content := child(root, section)) is not None:
@@ -116,12 +121,27 @@ def _modernized(element: Element) -> Iterator[Element]:
     element.tag = _NEW_NAMES.get(element.tag, element.tag)
     element.attrib = {_NEW_NAMES.get(name, name): value for name, value in element.items() if name != "xmlns:w"}
     if element.tag == "w:t":
-        element.set("xml:space", "preserve")
-    elif element.tag == "w:numFmt":
+        yield from _text_parts(element)
+        return
+    if element.tag == "w:numFmt":
         element.set("w:val", _NUMERALS.get(attribute(element, "val"), "other"))
     elif element.tag == "w:lvl" and child(element, "numFmt") is None:
         SubElement(element, "w:numFmt", {"w:val": "decimal"})
     yield element
+
+
+def _text_parts(text: Element) -> Iterator[Element]:
+    """Yield a text's pieces and the elements between them. Programs that fill templates put line breaks inside it."""
+    yield _text_element(text.text)
+    for inner in text:
+        yield Element(inner.tag, inner.attrib)
+        yield _text_element(inner.tail)
+
+
+def _text_element(text: str | None) -> Element:
+    element = Element("w:t", {"xml:space": "preserve"})
+    element.text = text
+    return element
 
 
 def _is_wrapper(element: Element) -> bool:

@@ -98,6 +98,21 @@ def test_word_2003_xml_has_its_changes_accepted_and_no_comments():
     assert parse(word_2003(f"<w:p>{run('Rent ')}{changes}<w:r>{comment}</w:r></w:p>"), "a.doc").text == "Rent 450"
 
 
+def test_word_2003_xml_keeps_a_line_break_inside_a_text():
+    assert (
+        parse(word_2003(f"<w:p>{run('Flat 4<w:br/>12 High Street')}</w:p>"), "a.doc").text == "Flat 4\n12 High Street"
+    )
+
+
+def test_word_2003_xml_warns_of_unread_ticks():
+    box = (
+        '<w:r><w:fldChar w:fldCharType="begin"/></w:r><w:r><w:instrText> FORMCHECKBOX </w:instrText></w:r>'
+        '<w:r><w:fldChar w:fldCharType="end"/></w:r>'
+    )
+    (warning,) = parse(word_2003(f"<w:p>{box}{run('Yes')}</w:p>"), "a.xml").warnings
+    assert warning.startswith("Some ticks")
+
+
 def test_a_stylesheet_that_writes_such_a_document_stays_source():
     source = f'<xsl:stylesheet xmlns:xsl="x">{flat("text", NOTICE)}</xsl:stylesheet>'
     assert parse(source, "a.xml").text == source
