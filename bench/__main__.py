@@ -17,13 +17,10 @@ from bench import (
     ceilings,
     db_import,
     distance,
-    flight,
-    folder,
     growth,
     large_results,
     latency,
     local,
-    long_poll,
     mailbox,
     memory,
     pace,
@@ -47,7 +44,6 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "path": path.run,
     "pace": pace.run,
     "latency": latency.run,
-    "long-poll": long_poll.run,
     "growth": growth.run,
     "import": db_import.run,
     "scale": scale.run,
@@ -56,18 +52,14 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "memory": memory.run,
     "large-results": large_results.run,
     "store": store.run,
-    "flight": flight.run,
-    "folder": folder.run,
     "urls": urls.run,
     "reports": reports.run,
     "scans": scans.run,
     "local-folder": local.run_folder,
-    "local-long": local.run_long,
-    "local-searchable": local.run_searchable,
     "mailbox": mailbox.run,
 }
-SLOW: Final = frozenset({"flight", "folder", "import", "reports", "scans"})
-"""Each of these takes up to half an hour, so it runs only when it is named."""
+SLOW: Final = frozenset({"import", "reports", "scans"})
+"""Each of these takes five minutes or more, so it runs only when it is named."""
 USUAL: Final = tuple(name for name in COMPARISONS if name not in SLOW)
 ROUNDS: Final = 3
 SECONDS: Final = 4.0

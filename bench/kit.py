@@ -215,19 +215,11 @@ def put_into_report(table: Table, before: Mapping[str, Any]) -> None:
     if len(places) != 1:
         raise ValueError(f"{REPORT.name} and {QUALITY_REPORT.name} have {len(places)} places for {table.name}")
     [page] = places
-    text = page.read_text()
-    content = table.figures
-    if caption := _caption(text, before):
-        content += f"\n{caption}\n"
-    page.write_text(marks.sub(lambda found: f"{found[1]}\n{content}\n{found[2]}", text))
+    content = f"{table.figures}\n{_caption(before)}\n"
+    page.write_text(marks.sub(lambda found: f"{found[1]}\n{content}\n{found[2]}", page.read_text()))
 
 
-def _caption(page_text: str, before: Mapping[str, Any]) -> str:
-    """Name a table's version if its page describes another, and its machine if the method in `REPORT` does."""
-    sentences = []
-    if f"The figures describe version {before['version']}," not in page_text:
-        sentences.append(f"Version {before['version']}.")
-    hardware = "{cores} cores of {processor}".format_map(before)
-    if f"was measured on {hardware}." not in REPORT.read_text():
-        sentences.append(f"On {hardware}.")
-    return " ".join(sentences)
+def _caption(before: Mapping[str, Any]) -> str:
+    """Name the version and the machine that a table describes."""
+    python = before["python"].rpartition(".")[0]
+    return f"Version {before['version']} with Python {python}, on {before['cores']} cores of {before['processor']}."

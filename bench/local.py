@@ -1,23 +1,18 @@
-"""The local parser: a folder of small PDFs, one long PDF on two cores, and a searchable scan."""
+"""The local parser's speed on a folder of small PDFs."""
 
-import io
-import os
 import resource
 import subprocess
 import sys
 import sysconfig
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Final
 
 from bench.kit import Spread, Table, interleaved, is_full, ratio
-from bench.local_inputs import prose_pdf, searchable_scan
-from parsegate_local.classifier.pages import classify_pdf
-from parsegate_local.pool import ParserPool
+from bench.local_inputs import prose_pdf
 from tests.support.system.processes import environment_without_settings
 
 Say = Callable[[str], None]
@@ -75,84 +70,4 @@ def run_folder(folder: Path, rounds: int, seconds: float, say: Say) -> Table:
         ["Run", "CPU seconds", "CPU relative to bare liteparse", "Seconds"],
         [[label, _shown(one["cpu_s"]), f"{ratios[label]:.1f}", _shown(one["seconds"])] for label, one in found.items()],
         found,
-    )
-
-
-@contextmanager
-def _on_cores(count: int) -> Iterator[None]:
-    """Confine this thread, and the threads and processes that it starts."""
-    allowed = os.sched_getaffinity(0)
-    os.sched_setaffinity(0, sorted(allowed)[:count])
-    try:
-        yield
-    finally:
-        os.sched_setaffinity(0, allowed)
-
-
-def _read_long(pdf: bytes, task: str, cores: int, results: set[object]) -> Mapping[str, float]:
-    """Read with a new pool, so that starting its children counts."""
-    started, parent_before, children_before = time.monotonic(), time.process_time(), _children_cpu_s()
-    with _on_cores(cores), closing(ParserPool()) as pool:
-        content = io.BytesIO(pdf)
-        results.add(pool.classify(content) if task == "routed" else pool.parse(content, "long.pdf"))
-        seconds = time.monotonic() - started
-        statuses = [Path(f"/proc/{child._process.pid}/status").read_text() for child in pool._children]
-    parent_s = time.process_time() - parent_before
-    return {
-        "seconds": seconds,
-        "cpu_s": parent_s + _children_cpu_s() - children_before,
-        "parent_s": parent_s,
-        "peak_mb": sum(int(status.partition("VmHWM:")[2].split()[0]) for status in statuses) * 1024 / 1e6,
-    }
-
-
-def run_long(folder: Path, rounds: int, seconds: float, say: Say) -> Table:
-    """One long PDF, parsed and routed, on one core and on two."""
-    pdf = prose_pdf(200 if is_full(seconds) else 26)
-    results: dict[str, set[object]] = {"local": set(), "routed": set()}
-    subjects = {
-        f"{task}, {label}": partial(_read_long, pdf, task, cores, results[task])
-        for task in results
-        for label, cores in (("one core", 1), ("two cores", 2))
-    }
-    found = interleaved(min(rounds, MAX_ROUNDS), subjects, say)
-    speedups = {label: ratio(found, f"{label.partition(',')[0]}, one core", label, "seconds") for label in found}
-    return Table(
-        "local-long",
-        ["Run", "Seconds", "Speed relative to one core", "CPU seconds", "Children's peak memory, MB"],
-        [
-            [label, _shown(one["seconds"]), f"{speedups[label]:.2f}", _shown(one["cpu_s"]), _shown(one["peak_mb"], 0)]
-            for label, one in found.items()
-        ],
-        found,
-        targets=[
-            ("every run has the same result", all(len(distinct) == 1 for distinct in results.values())),
-        ],
-    )
-
-
-def _route(pdf: bytes, repeats: int) -> Mapping[str, float]:
-    classify_pdf(io.BytesIO(pdf))  # The first call loads fonts and word lists.
-    started = time.process_time()
-    for _ in range(repeats):
-        classify_pdf(io.BytesIO(pdf))
-    return {"cpu_ms": 1000 * (time.process_time() - started) / repeats}
-
-
-def run_searchable(folder: Path, rounds: int, seconds: float, say: Say) -> Table:
-    """Routing a text page, beside a scan of it with an OCR layer."""
-    repeats = 20 if is_full(seconds) else 1
-    pdf = prose_pdf(1)
-    subjects = {
-        "text page": partial(_route, pdf, repeats),
-        "searchable scan": partial(_route, searchable_scan(pdf), repeats),
-    }
-    found = interleaved(min(rounds, MAX_ROUNDS), subjects, say)
-    ratios = {label: ratio(found, label, "text page", "cpu_ms") for label in found}
-    return Table(
-        "local-searchable",
-        ["Page", "CPU milliseconds", "CPU relative to the text page"],
-        [[label, _shown(one["cpu_ms"], 0), f"{ratios[label]:.2f}"] for label, one in found.items()],
-        found,
-        targets=[("a searchable scan takes no more CPU than a text page", ratios["searchable scan"] <= 1)],
     )

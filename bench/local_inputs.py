@@ -1,12 +1,7 @@
 """The documents that the local parser's benchmarks read."""
 
-import io
 import random
-import subprocess
-from contextlib import closing
 from typing import Final
-
-import pypdfium2 as pdfium
 
 from tests.support.samples.documents import new_pdf
 
@@ -18,7 +13,6 @@ _WORDS: Final = """
     include require receive increase continue remain deliver review within under before after during between
 """.split()  # noqa: SIM905 - shorter than a list
 _PARAGRAPHS_PER_PAGE: Final = 6
-_SCAN_DPI: Final = 300
 
 
 def prose_pdf(pages: int, seed: int = 0) -> bytes:
@@ -40,15 +34,6 @@ def prose_pdf(pages: int, seed: int = 0) -> bytes:
         pdf.set_y(-18)
         pdf.cell(0, text=str(number), align="C")
     return bytes(pdf.output())
-
-
-def searchable_scan(pdf: bytes) -> bytes:
-    """Return a picture of the first page with an OCR layer, as Tesseract writes it."""
-    picture = io.BytesIO()
-    with closing(pdfium.PdfDocument(pdf)) as document:
-        document[0].render(scale=_SCAN_DPI / 72, grayscale=True).to_pil().save(picture, "JPEG")
-    command = ["tesseract", "stdin", "stdout", "--dpi", str(_SCAN_DPI), "pdf"]
-    return subprocess.run(command, input=picture.getvalue(), capture_output=True, check=True).stdout
 
 
 def _sentence(choices: random.Random, words: int) -> str:

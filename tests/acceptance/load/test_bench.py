@@ -43,17 +43,12 @@ EXPECTED_OUTPUT = {
         "| a budget's balance |",
     ],
     "import": ["| 1,000 |", "- Reached: under 300 MB"],
-    "flight": ["| 4 in flight |", "- Reached: all are completed, and none is paid twice: 0"],
-    "folder": ["| 12 files, embedded server |", "- Reached: files without exactly one job and one result: 0"],
     "urls": ["| Third and later |", "- Reached: bytes downloaded from the third run on: 0"],
     "large-results": ["| `items`, five at once |", "- Reached: the server stays under 800 MB"],
-    "long-poll": ["| Polling |", "| Long poll, while 100 other requests wait |"],
     "mailbox": ["| its own server |", "- Reached: each process stays under 300 MB"],
     "store": ["- Reached: a document takes at most 10 requests", "- Reached: an artifact takes at most 2"],
     "scans": ["| Shadow |", "- Reached: no more errors than plain Tesseract"],
     "local-folder": ["| bare liteparse |", "| without verification |", "| with verification |"],
-    "local-long": ["| routed, two cores |", "- Reached: every run has the same result"],
-    "local-searchable": ["| text page |", "| searchable scan |"],
     "reports": ["| overview, dashboard |", "| usage by tag, API |", "| usage by user, command line |"],
 }
 

@@ -1,10 +1,10 @@
 """How a benchmark writes its table into the manual."""
 
-import re
-
 import pytest
 
 from bench import kit
+
+MACHINE = {"version": "99.0.0", "python": "3.15.1", "cores": 2, "processor": "Z80"}
 
 
 @pytest.fixture(autouse=True)
@@ -16,30 +16,15 @@ def copied_pages(tmp_path, monkeypatch):
         monkeypatch.setattr(kit, name, copy)
 
 
-def described_machine(page):
-    version = re.search(r"The figures describe version (\S+),", page.read_text())[1]
-    cores, processor = re.search(r"was measured on (\d+) cores of (.+)\.\n", kit.REPORT.read_text()).groups()
-    return {"version": version, "cores": cores, "processor": processor}
-
-
 @pytest.mark.parametrize(("name", "page_name"), [("webhooks", "REPORT"), ("quality", "QUALITY_REPORT")])
-@pytest.mark.parametrize(
-    ("differences", "caption"),
-    [
-        ({}, ""),
-        ({"version": "99.0.0"}, "Version 99.0.0.\n\n"),
-        ({"cores": 2, "processor": "Z80"}, "On 2 cores of Z80.\n\n"),
-        ({"version": "99.0.0", "cores": 2, "processor": "Z80"}, "Version 99.0.0. On 2 cores of Z80.\n\n"),
-    ],
-)
-def test_a_table_names_its_version_and_machine_only_if_they_differ(name, page_name, differences, caption):
-    page = getattr(kit, page_name)
+def test_a_table_names_its_version_and_machine(name, page_name):
+    kit.put_into_report(kit.Table(name, ["rate"], [["7"]], {}), MACHINE)
 
-    kit.put_into_report(kit.Table(name, ["rate"], [["7"]], {}), described_machine(page) | differences)
-
-    assert f"<!-- {name} -->\n\n| rate |\n| --- |\n| 7 |\n\n{caption}<!-- end -->" in page.read_text()
+    caption = "Version 99.0.0 with Python 3.15, on 2 cores of Z80."
+    published = f"<!-- {name} -->\n\n| rate |\n| --- |\n| 7 |\n\n{caption}\n\n<!-- end -->"
+    assert published in getattr(kit, page_name).read_text()
 
 
 def test_a_table_without_a_place_is_refused():
     with pytest.raises(ValueError, match="0 places"):
-        kit.put_into_report(kit.Table("unknown", ["rate"], [["7"]], {}), described_machine(kit.REPORT))
+        kit.put_into_report(kit.Table("unknown", ["rate"], [["7"]], {}), MACHINE)
