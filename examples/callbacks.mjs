@@ -1,4 +1,4 @@
-// Receives callbacks in Node.js and verifies their signatures (standardwebhooks.com). Needs no packages.
+// Receives callbacks in Node.js 26 and verifies their signatures (standardwebhooks.com). Needs no packages.
 //
 //     export SECRET=$(.venv/bin/parsegate secrets callback --tenant default | grep -o 'whsec_.*')
 //     node examples/callbacks.mjs

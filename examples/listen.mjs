@@ -1,4 +1,4 @@
-// Consumes job events in Node.js. The queue is durable, so no events are lost while the consumer is down.
+// Consumes job events in Node.js 26. The queue is durable, so no events are lost while the consumer is down.
 //
 //     npm install amqplib
 //     AMQP_URL=amqp://events:PASSWORD@rabbitmq:5672/parsegate node examples/listen.mjs
