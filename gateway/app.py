@@ -20,6 +20,7 @@ from gateway.llamacloud.other_products import API_PATH, refuse_other_product
 from gateway.resource import Resource
 from gateway.v1.money.page_counts import PageCounter
 from gateway.v1.routes import command_routes
+lazy from gateway.route_table import routes
 
 Event = dict[str, Any]
 Receive = Callable[[], Awaitable[Event]]
@@ -96,8 +97,6 @@ def create_app(dependencies: Dependencies, *, is_lazy: bool = False) -> Asgi:
             app.add_route(template, resource)
 
     def add_all_routes() -> None:
-        from gateway.route_table import routes  # noqa: PLC0415 - it takes longer to load than most commands run
-
         add_routes(routes(dependencies))
 
     router = LazyRouter(add_all_routes) if is_lazy else falcon.routing.CompiledRouter()

@@ -45,6 +45,14 @@ from parsegate_local.process.steps import HelperFinished, Steps
 from parsegate_local.sandbox.confine import confine
 from parsegate_local.sandbox.imports import store_bytecode
 
+# Most children only count, and the Office and HTML readers take five times as long to load as everything else.
+lazy from parsegate_local.classifier.files.verdict import classify_file
+lazy from parsegate_local.classifier.pages import classify_pdf
+lazy from parsegate_local.parser import parse_locally
+lazy from parsegate_local.previews.page_image import draw_page
+lazy from parsegate_local.previews.safe_html import render_markdown
+lazy from parsegate_local.text.unstated_encoding import detect_unstated_encoding
+
 NICENESS: Final = 10
 """Lower the child's priority, so that a document that takes minutes does not delay HTTP requests on the same cores."""
 ALLOCATIONS_PER_COLLECTION: Final = 50_000
@@ -164,19 +172,11 @@ def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, st
         return {"has_long_sheet": detect_long_sheet(content, task["filename"])}
     if task["do"] == "detect":
         return {"extension": detect_extension(content)}
-    # Imported late: most children only count, and the Office and HTML readers take five times as long to load as
-    # everything else.
     if task["do"] == "decode":
-        from parsegate_local.text.unstated_encoding import detect_unstated_encoding  # noqa: PLC0415
-
         return {"is_unstated": detect_unstated_encoding(content, task["filename"])}
     if task["do"] == "draw":
-        from parsegate_local.previews.page_image import draw_page  # noqa: PLC0415
-
         return {"jpeg": base64.b64encode(draw_page(content, task["page"])).decode()}
     if task["do"] == "render":
-        from parsegate_local.previews.safe_html import render_markdown  # noqa: PLC0415
-
         pages, images = json.load(content)
         return {"pages": [render_markdown(text, images, is_literal=is_literal) for text, is_literal in pages]}
     if task["do"] == "classify":
@@ -184,8 +184,6 @@ def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, st
         _send_pages(parent, classified.pages)
         classes = [astuple(page) for page in classified.classes]
         return {"classes": classes, "file_reason": classified.file_reason, "warnings": classified.warnings}
-    from parsegate_local.parser import parse_locally  # noqa: PLC0415
-
     parsed = parse_locally(content, task["filename"], steps=steps, **task["options"])
     _send_pages(parent, parsed.pages)
     return {"warnings": parsed.warnings}
@@ -193,11 +191,7 @@ def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, st
 
 def _classify(task: dict[str, Any], content: BinaryIO, steps: Steps) -> ClassifiedPages:
     if file_kind(content, task["filename"]) == "pdf":
-        from parsegate_local.classifier.pages import classify_pdf  # noqa: PLC0415
-
         return classify_pdf(content, steps=steps, **task["options"])
-    from parsegate_local.classifier.files.verdict import classify_file  # noqa: PLC0415
-
     with_text = task["options"]["with_text"]
     return classify_file(
         content, task["filename"], with_text=with_text, charset=task["charset"], encoding=task["encoding"]

@@ -11,6 +11,9 @@ from parsegate_local.pdf.images import read_image
 from parsegate_local.pdf.reader import read_pdf
 from parsegate_local.process.steps import Steps
 
+# These readers take as long to load as several pages of a PDF take to read.
+lazy from parsegate_local.other_formats import read_other_format
+
 _ALL_PAGES: Final = 10**9
 
 
@@ -62,9 +65,6 @@ def parse_locally(
     elif kind in {"image", "tiff"}:
         parsed = read_image(content, select_pages, languages, steps or Steps())
     else:
-        # Imported late, because these readers take as long to load as several pages of a PDF take to read.
-        from parsegate_local.other_formats import read_other_format  # noqa: PLC0415
-
         parsed = read_other_format(content, filename, kind, select_pages, charset, encoding)
     pages = parsed.pages
     if not pages:

@@ -1,6 +1,6 @@
 """Prometheus metrics for workers, enabled by `parsegate worker --metrics-port`.
 
-The imports are late for two reasons. Dramatiq's module creates a directory, and `prometheus_client` shares values
+The imports are lazy for two reasons. Dramatiq's module creates a directory, and `prometheus_client` shares values
 between processes only if it is imported after Dramatiq has named that directory.
 """
 
@@ -13,6 +13,9 @@ from pathlib import Path
 from typing import Final
 
 from dramatiq import Broker, Middleware
+lazy from dramatiq.middleware.prometheus import DB_PATH, HTTP_HOST, HTTP_PORT, Prometheus
+lazy from prometheus_client import CollectorRegistry, Gauge, start_http_server
+lazy from prometheus_client.multiprocess import MultiProcessCollector, mark_process_dead
 
 from actors.middleware.failures import FailureHandler
 from domain.wire.messages import ACTORS
@@ -24,7 +27,6 @@ def exporters() -> Sequence[Middleware]:
     """Return the Prometheus middleware if Dramatiq's port variable is set."""
     if "dramatiq_prom_port" not in os.environ:
         return ()
-    from dramatiq.middleware.prometheus import Prometheus  # noqa: PLC0415
 
     class WorkerMetrics(Prometheus):
         """Dramatiq's metrics and the number of blocked threads."""
@@ -45,8 +47,6 @@ def exporters() -> Sequence[Middleware]:
 
 
 def _count_blocked_threads(broker: Broker) -> None:
-    from prometheus_client import Gauge  # noqa: PLC0415
-
     blocked = Gauge("parsegate_worker_blocked_threads", BLOCKED_THREADS, registry=None, multiprocess_mode="livesum")
     blocked.set(0)  # A killed process with the same id may have left its value behind.
     for middleware in broker.middleware:
@@ -59,10 +59,6 @@ def serve_metrics() -> int:
 
     Dramatiq's own server handles one connection at a time, and only over IPv4.
     """
-    from dramatiq.middleware.prometheus import DB_PATH, HTTP_HOST, HTTP_PORT  # noqa: PLC0415
-    from prometheus_client import CollectorRegistry, start_http_server  # noqa: PLC0415
-    from prometheus_client.multiprocess import MultiProcessCollector  # noqa: PLC0415
-
     _forget_killed_processes(Path(DB_PATH))
     registry = CollectorRegistry()
     MultiProcessCollector(registry, DB_PATH)  # type: ignore[no-untyped-call]
@@ -77,8 +73,6 @@ def serve_metrics() -> int:
 
 def _forget_killed_processes(folder: Path) -> None:
     """Remove the gauges of processes that are gone. `dramatiq actors` uses the same folder at every start."""
-    from prometheus_client.multiprocess import mark_process_dead  # noqa: PLC0415
-
     for file in folder.glob("gauge_livesum_*.db"):
         process_id = int(file.stem.rpartition("_")[2])
         with suppress(OSError):  # The process or the file may be another user's.

@@ -15,6 +15,7 @@ from opentelemetry.context import Context
 from opentelemetry.trace import ProxyTracerProvider, Span, SpanKind
 
 from domain.errors import BadSetting
+lazy from domain.telemetry.trace_export import export_spans  # It needs the otel extra.
 
 ENDPOINT_VARIABLES: Final = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
 
@@ -38,11 +39,10 @@ def configure_traces(component: str) -> Callable[[], None]:
     if not any(os.environ.get(name) for name in ENDPOINT_VARIABLES):
         return lambda: None
     try:
-        from domain.telemetry.trace_export import export_spans  # noqa: PLC0415 - needs an extra
+        return export_spans(component, trace_correlation_id.get)
     except ImportError as error:
         message = f"{ENDPOINT_VARIABLES[0]} is set, but {error.name} is not installed; install the 'otel' extra"
         raise BadSetting(message) from None
-    return export_spans(component, trace_correlation_id.get)
 
 
 def is_traced() -> bool:

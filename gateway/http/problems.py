@@ -33,6 +33,7 @@ from gateway.http.chat_messages import CHAT_MESSAGE, chat_message
 from gateway.http.middleware import correlation_id, is_dashboard, route_of
 from gateway.http.text_formats import IdText
 from gateway.http.urls import url
+lazy from gateway.dashboard.html import send_error_page
 
 MEDIA_TYPE: Final = "application/problem+json"
 
@@ -195,8 +196,6 @@ def _render(
     members: Mapping[str, Any],
 ) -> None:
     if is_dashboard(route_of(req)):
-        from gateway.dashboard.html import send_error_page  # noqa: PLC0415 - a command's server needs no templates
-
         req.context.problem = reason
         send_error_page(req, resp, status, capitalize_detail(detail))
         return

@@ -20,6 +20,7 @@ from models.trial.open_data import note_trial
 from models.trial.released import Evidence, classify, disarm_trial_jobs
 from models.trial.tokens import read_tokens, replace_tokens
 from models.trial.watcher import WATCH_INTERVAL_S
+lazy from models.trial.queues import has_workers, record_waiting_submissions
 
 STOP_GRACE_S: Final = 4 * WATCH_INTERVAL_S
 """How long the other processes get to notice a switch and stop."""
@@ -166,8 +167,6 @@ def _switch(settings: Settings, databases: Databases, provider: Provider | None)
         if marker.holds is DataSet.TRIAL:
             return _move_trial_aside(settings, databases, target)
         if target.current is DataSet.TRIAL and settings.amqp_url is not None:
-            from models.trial.queues import record_waiting_submissions  # noqa: PLC0415 - pika is slow to load
-
             record_waiting_submissions(settings)
         if target.current is DataSet.TRIAL or databases.has_trial():
             _carry_tokens(settings, databases, to=target.current)
@@ -181,8 +180,6 @@ def _stop_other_processes(settings: Settings, marker: Marker) -> None:
     """Wait until the workers are gone, and make gateways and schedulers stop. An embedded server runs alone."""
     if settings.amqp_url is None:
         return
-    from models.trial.queues import has_workers  # noqa: PLC0415 - pika is slow to load
-
     broker = f"RabbitMQ at {display_address(settings.amqp_url_with_vhost())}"
     deadline, has_waited = time.monotonic() + settings.start_wait_seconds, False
     while wait_for(broker, lambda: has_workers(settings), settings.start_wait_seconds):

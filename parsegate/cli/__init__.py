@@ -19,6 +19,9 @@ from click.shell_completion import CompletionItem
 from domain.errors import ParsegateError
 from parsegate.cli.formatting import sentence
 from parsegate.cli.loading import loading_modules
+lazy import parsegate_client
+lazy from domain.settings import check_safeguards
+lazy from parsegate.cli.connection import describe_error
 
 STDOUT_ERRNOS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO})
 """These errors can only come from standard output, because other files and sockets handle their own."""
@@ -109,8 +112,6 @@ class LazyGroup(click.Group):
         can_upload = not UPLOADING_COMMANDS.isdisjoint([args[0], " ".join(args[:2])])
         only_explains = ctx.resilient_parsing or any(option in args for option in HELP_OPTIONS)
         if can_upload and not only_explains:
-            from domain.settings import check_safeguards
-
             check_safeguards()
         return resolved
 
@@ -173,12 +174,7 @@ def main() -> None:
 
 
 def _describe_other_error(error: Exception) -> str:
-    # Imported only now, because httpx would slow down --help.
-    import parsegate_client
-
     if isinstance(error, parsegate_client.ParsegateError):
-        from parsegate.cli.connection import describe_error
-
         return describe_error(error)
     if os.environ.get("PARSEGATE_DEBUG"):
         raise error

@@ -12,10 +12,13 @@ from domain.config.sources import TOKEN_FILE, URL_FILE
 from domain.errors import BadSetting
 from domain.settings import Settings, read_settings, validate_settings
 from parsegate.cli.data_choice import LIVE_NOTE, ONLY_TRIAL_NOTE, TRIAL_NOTE, DataChoice, data_choice
-from parsegate.cli.loading import loading_modules
-from parsegate.runtime.data_folder import is_locked, read_line
+from parsegate.runtime.data_folder import database_exists, is_locked, read_line
 from parsegate_client import APIError, AuthenticationError, Client, ConnectionFailed, ParsegateError, UnexpectedResponse
 from parsegate_client.certificates import VERIFY_FAILED
+lazy from models.db.startup import database_url
+lazy from models.trial.marker import DataSet, read_marker
+lazy from parsegate.runtime.database import existing_database
+lazy from parsegate.runtime.reader import running_reader
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
 RESPONSE_TIMEOUT_S: Final = 20.0
@@ -182,13 +185,6 @@ def _uses_trial_data(server: Server) -> bool | None:
 
 def _serve_stored_data(settings: Settings, choice: DataChoice) -> str | None:
     """Serve the chosen data until the command ends, and return the URL. Return None if there is no database."""
-    with loading_modules():
-        from models.db.startup import database_url
-        from models.trial.marker import DataSet, read_marker
-        from parsegate.runtime.data_folder import database_exists
-        from parsegate.runtime.database import existing_database
-        from parsegate.runtime.reader import running_reader
-
     if not database_exists(database_url(settings)):
         return None
     command = click.get_current_context()

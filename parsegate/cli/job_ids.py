@@ -8,6 +8,7 @@ import click
 from domain.job.id_prefix import MAX_CANDIDATES_SHOWN, describe_no_single_match, id_range, parse_id_prefix
 from parsegate.cli.connection import call
 from parsegate_client import Client
+lazy from parsegate.cli.tables import printable
 
 
 class JobIdType(click.ParamType[str]):
@@ -54,8 +55,6 @@ def single_job_id(prefix: str, jobs: Mapping[str, Mapping[str, Any] | None]) -> 
     """Return the id of the only job that `find_jobs` found. Raises `click.ClickException` for none or several."""
     if len(jobs) == 1:
         return str(*jobs)
-    from parsegate.cli.tables import printable
-
     candidates = [printable(f"{job_id}  {_summary(job)}") for job_id, job in jobs.items()]
     raise click.ClickException(describe_no_single_match(prefix, candidates))
 

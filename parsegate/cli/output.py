@@ -1,17 +1,16 @@
 """A command's result as text or, with ``--json``, as JSON.
 
-Tables are in `parsegate.cli.tables`, which commands import late because `rich` is slow to load.
+Tables are in `parsegate.cli.tables`, which commands import lazily because `rich` is slow to load.
 """
 
 import json
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
 
-if TYPE_CHECKING:
-    from domain.settings import Settings
-
+lazy from domain.settings import Settings
+lazy from models.db.default_database import describe_earlier_database
 
 json_option: Final = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
@@ -26,8 +25,6 @@ def print_result[Result](result: Result, print_text: Callable[[Result], None], *
 
 def print_location_warnings(settings: Settings) -> None:
     """Say on standard error if data is in use that an earlier release stored in the wrong place."""
-    from models.db.default_database import describe_earlier_database
-
     warnings = list(settings.location_warnings)
     if settings.database_url is None and (advice := describe_earlier_database(settings.data_dir)):
         warnings.append(advice)

@@ -57,6 +57,7 @@ from parsegate.runtime.second_ledger import SecondLedger, check_key_use
 from parsegate_client.certificates import VERIFY_FAILED
 from parsegate_local.pdf.tessdata import choose_languages, find_program, install_command, installed_languages
 from parsegate_local.pool import ParserPool
+lazy from actors.data_set import identify_provider
 
 TIMEOUT_S: Final = 5.0
 MAX_CLOCK_SKEW_S: Final = 5.0
@@ -153,8 +154,6 @@ def _check_key_use(settings: Settings, *, has_server: bool) -> Iterator[Finding]
     try:
         check_key_use(settings)
     except SecondLedger as refusal:
-        from actors.data_set import identify_provider  # noqa: PLC0415 - it loads every actor, which is slow
-
         with suppress(ParsegateError):  # The check of the provider reports that.
             if identify_provider(settings).data_set is DataSet.TRIAL:
                 return

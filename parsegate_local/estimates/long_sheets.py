@@ -5,6 +5,7 @@ from typing import BinaryIO, Final
 from domain.result.long_pages import MIN_CUT_BYTES, would_be_cut
 from parsegate_local.file_types.file_kind import file_kind, file_size
 from parsegate_local.file_types.text_kind import text_kind
+lazy from parsegate_local.parser import parse_locally
 
 MAX_GROWTH: Final = 5
 """How much longer a CSV file gets as a table. The usual worst is an empty cell, whose comma becomes three bytes."""
@@ -22,7 +23,4 @@ def detect_long_sheet(content: BinaryIO, filename: str) -> bool:
     is_short_csv = kind == "csv" and file_size(content) * MAX_GROWTH < MIN_CUT_BYTES
     if is_short_csv or kind in _READ_AS_SOURCE:
         return False
-    # Imported late, because the readers are slow to load.
-    from parsegate_local.parser import parse_locally  # noqa: PLC0415
-
     return any(map(would_be_cut, parse_locally(content, filename).pages))

@@ -7,6 +7,7 @@ from typing import BinaryIO, Final
 
 import pypdfium2
 from PIL import Image, ImageOps, JpegImagePlugin
+lazy from pillow_heif import register_heif_opener  # Those who cannot distribute its GPL encoder remove the package.
 
 from domain.errors import DocumentRefused
 from parsegate_local.file_types.file_kind import HEAD_BYTES, JPEG_MAGIC, preview_kind
@@ -115,9 +116,6 @@ def _open_jpeg(content: BinaryIO) -> Image.Image:
 
 def _open_heic(content: BinaryIO) -> Image.Image:
     try:
-        # Imported late, because those who cannot distribute its GPL encoder remove the package.
-        from pillow_heif import register_heif_opener  # noqa: PLC0415
-
         # A thread for each tile would exhaust the sandbox's address space.
         register_heif_opener(decode_threads=1, thumbnails=False, depth_images=False, aux_images=False)
     except ImportError:

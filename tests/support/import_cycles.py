@@ -6,7 +6,7 @@ from importlinter import Contract, ContractCheck, output
 
 
 class NoCycles(Contract):
-    """Forbids a cycle of modules, even if one of its imports is inside a function."""
+    """Forbids a cycle of modules, even if one of its imports is lazy."""
 
     def check(self, graph, verbose):
         imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}

@@ -9,6 +9,7 @@ from fsspec.implementations.local import LocalFileSystem
 
 from domain.errors import BadSetting
 from models.storage.remote.backend import Backend, FsspecBackend
+lazy from models.storage.remote.s3 import S3Backend  # botocore is optional, and slow to load.
 
 EXTRAS: Final = {"s3": "s3", "s3a": "s3", "gs": "gcs", "gcs": "gcs", "az": "azure", "abfs": "azure", "abfss": "azure"}
 """The extra that installs each scheme's client."""
@@ -38,8 +39,6 @@ def resolve(url: str, setting: str) -> Backend | Path:
         return Path(absolute[1])
     try:
         if (location := split_s3_url(url)) is not None:
-            from models.storage.remote.s3 import S3Backend  # noqa: PLC0415 - botocore is optional and slow to import
-
             return S3Backend(location[0], location[1].strip("/"))
         files, root = fsspec.core.url_to_fs(url, skip_instance_cache=True)
     except (ValueError, ImportError) as error:

@@ -11,6 +11,7 @@ from parsegate.cli.connection import call_once
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars
 from parsegate.cli.output import json_option, print_result
+lazy from parsegate.cli.tables import format_time, print_rows
 
 
 @click.command("audit", short_help="Show changes to budgets, modes, limits, tokens and keys.")
@@ -43,8 +44,6 @@ def _print_changes(page: Mapping[str, Any]) -> None:
     if not page["items"]:
         click.echo("No changes found.")
         return
-    from parsegate.cli.tables import format_time, print_rows
-
     rows = [
         {
             "time": format_time(item["at"]),

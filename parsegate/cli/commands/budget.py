@@ -16,6 +16,8 @@ from parsegate.cli.connection import call_once
 from parsegate.cli.data_choice import reads_money
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.output import json_option, print_result
+lazy from parsegate.cli.budget_tables import budget_notes, budget_tables
+lazy from parsegate.cli.tables import print_widest, printable
 
 
 @click.group()
@@ -93,8 +95,6 @@ def remove_budget(name: str, as_json: bool) -> None:
 
 
 def _print_removal(removal: Mapping[str, Any]) -> None:
-    from parsegate.cli.tables import printable
-
     click.echo(
         f"Removed {printable(removal['budget'])}, and released {pluralize(removal['released_jobs'], 'waiting job')}."
     )
@@ -161,9 +161,6 @@ def _check_deadline(text: str) -> None:
 
 
 def _print_budgets(response: Mapping[str, Any]) -> None:
-    from parsegate.cli.budget_tables import budget_notes, budget_tables
-    from parsegate.cli.tables import print_widest
-
     if response["budgets"]:
         print_widest(budget_tables(response))
     for line in budget_notes(response):

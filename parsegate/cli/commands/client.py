@@ -24,6 +24,8 @@ from parsegate.cli.output import json_option, print_json
 from parsegate.cli.submission_options import check_document_id, form_fields, submission_options
 from parsegate_client import APIError, AuthenticationError, Client
 from parsegate_client import ParsegateError as ClientError
+lazy from parsegate.cli.tables import job_notes, job_warnings, print_jobs, printable
+lazy from parsegate.cli.watch import watch_jobs
 
 MODES = ("real", "mock", "hybrid")
 """`Choice` also accepts "local" for "mock"."""
@@ -67,8 +69,6 @@ def submit(
 
     Example: parsegate submit policy.pdf --wait
     """
-    from parsegate.cli.tables import printable
-
     check_document_id(fields, len(files))
     warn_of_keys([str(path) for path in files])
     with connect(timeout_s=UPLOAD_TIMEOUT_S) as client:
@@ -81,8 +81,6 @@ def submit(
         if failure is None:
             plan.end_choices()
         if wait and failure is None:
-            from parsegate.cli.watch import watch_jobs
-
             jobs = watch_jobs(client, jobs, [path.name for path in files], bar=not as_json)
     if as_json:
         print_json(jobs)
@@ -100,8 +98,6 @@ def submit(
 
 def _submit_all(client: Client, plan: SubmissionPlan) -> tuple[list[dict[str, Any]], BaseException | None]:
     """Submit files in order until one fails. Return the jobs created and the error, if any."""
-    from parsegate.cli.tables import printable
-
     jobs: list[dict[str, Any]] = []
     for submission in plan.submissions:
         try:
@@ -116,8 +112,6 @@ def _submit_all(client: Client, plan: SubmissionPlan) -> tuple[list[dict[str, An
 
 
 def _submit(client: Client, path: Path, fields: Mapping[str, Any]) -> dict[str, Any]:
-    from parsegate.cli.tables import printable
-
     with ExitStack() as stack:
         try:
             return call(client, "POST", "/v1/documents", files=[file_part(path, stack)], data=form_fields(fields))
@@ -192,16 +186,12 @@ def _print_mode(response: Mapping[str, Any], as_json: bool) -> None:
 def print_warnings(jobs: Sequence[Mapping[str, Any]]) -> None:
     """Print warnings about incomplete results on standard error."""
     if any(job.get("warnings") for job in jobs):
-        from parsegate.cli.tables import job_warnings
-
         for line in job_warnings(jobs):
             click.echo(line, err=True)
 
 
 def print_outcomes(jobs: Sequence[Mapping[str, Any]]) -> None:
     """Print finished jobs as a table, and their warnings and errors on standard error."""
-    from parsegate.cli.tables import job_notes, print_jobs
-
     print_jobs(jobs)
     for line in job_notes(jobs):
         click.echo(line, err=True)

@@ -9,6 +9,7 @@ import click
 from parsegate.cli.connection import call, call_once, connect
 from parsegate.cli.formatting import format_dollars
 from parsegate.cli.output import json_option, print_json, print_result
+lazy from parsegate.cli.tables import format_time, print_rows, printable
 
 
 @click.group("dead-letters")
@@ -50,8 +51,6 @@ def show_letter(letter_id: str, as_json: bool) -> None:
 
 
 def _print_letter(letter: Mapping[str, Any]) -> None:
-    from parsegate.cli.tables import format_time, printable
-
     fields = {
         "queue": letter["queue"],
         "actor": letter["actor"] or "-",
@@ -104,8 +103,6 @@ def _apply_to_each(
     letter_ids: Sequence[str], action: Callable[[str], dict[str, Any]], verb: str, as_json: bool
 ) -> None:
     """Apply `action` to each dead letter until one fails. Earlier results are still printed."""
-    from parsegate.cli.tables import printable
-
     changed: list[dict[str, Any]] = []
     try:
         for letter_id in letter_ids:
@@ -123,8 +120,6 @@ def _print_dead_letters(response: Mapping[str, Any]) -> None:
         hint = "" if response["counts"] else " Without RabbitMQ, failures appear only as failed jobs."
         click.echo(f"No dead letters.{hint}")
         return
-    from parsegate.cli.tables import format_time, print_rows, printable
-
     rows = [
         {
             "dead letter": letter["id"],

@@ -1,7 +1,6 @@
 """``parsegate doctor``: check an installation and report its problems."""
 
 import logging
-from typing import TYPE_CHECKING
 
 import click
 from pydantic import SecretStr
@@ -13,9 +12,8 @@ from models.db.startup import configured_store_url, database_url
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import sentence
 from parsegate.cli.output import json_option, print_json, print_location_warnings
-
-if TYPE_CHECKING:
-    from parsegate.doctor.findings import Finding
+lazy from parsegate.doctor.checks import run_checks
+lazy from parsegate.doctor.findings import Finding
 
 MASK = "********"
 
@@ -29,8 +27,6 @@ def doctor(as_json: bool, management: str | None) -> None:
 
     Example: parsegate doctor
     """
-    from parsegate.doctor.checks import run_checks
-
     configure_logs(logging.CRITICAL)
     settings, errors = validate_settings()
     print_location_warnings(settings)

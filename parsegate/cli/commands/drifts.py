@@ -12,6 +12,7 @@ from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id
 from parsegate.cli.output import json_option, print_json
+lazy from parsegate.cli.tables import print_table, printable, text_cells, text_table
 
 
 @click.group()
@@ -80,8 +81,6 @@ def explain_drift(drift_id: int, words: str | None, billed: Decimal | None, same
 
 
 def _print_drifts(items: list[Mapping[str, Any]]) -> None:
-    from parsegate.cli.tables import print_table, printable, text_cells, text_table
-
     table = text_table("id", "kind", "expected", "billed", "difference", "settled", "since")
     for drift in items:
         table.add_row(
@@ -104,8 +103,6 @@ def _print_drifts(items: list[Mapping[str, Any]]) -> None:
 
 def _print_advice(response: Mapping[str, Any]) -> None:
     """Print each piece of advice once, with the discrepancies that it is for."""
-    from parsegate.cli.tables import printable
-
     covered = set()
     for price in response["wrong_prices"]:
         covered.update(price["drift_ids"])

@@ -24,6 +24,10 @@ from parsegate.cli.job_ids import JOB_ID, resolve_job_id, resolve_job_ids
 from parsegate.cli.output import json_option, print_json, print_result
 from parsegate.cli.unknown_tenant import warn_if_unknown
 from parsegate_client import Client, ConnectionFailed
+lazy from parsegate.cli.job_details import job_lines
+lazy from parsegate.cli.parse.jobs.cancelling import cancel_if_unsent, describe_withdrawal, jobs_of_folder
+lazy from parsegate.cli.tables import format_time, print_job_list, printable
+lazy from parsegate.cli.watch import watch_jobs
 
 
 @click.group()
@@ -103,8 +107,6 @@ def _print_job_page(page: Mapping[str, Any], *, with_tenant: bool) -> None:
     if not page["items"]:
         click.echo("No jobs found.")
         return
-    from parsegate.cli.tables import print_job_list
-
     print_job_list(page["items"], with_tenant=with_tenant)
     print_warnings(page["items"])
     if page["next_cursor"] is not None:
@@ -120,8 +122,6 @@ def wait_for_jobs(job_ids: Sequence[str], timeout: float | None, as_json: bool) 
 
     Example: parsegate jobs wait 0b9f6c1e --timeout 10m
     """
-    from parsegate.cli.watch import watch_jobs
-
     with connect() as client:
         found = [client.job(job_id).raw for job_id in dict.fromkeys(resolve_job_ids(client, job_ids))]
         names, timeout_s = [job["filename"] for job in found], math.inf if timeout is None else timeout
@@ -220,9 +220,6 @@ def cancel_jobs(job_ids: Sequence[str], unsent: bool, folder: Path | None, as_js
 
     Example: parsegate jobs cancel 0b9f6c1e
     """
-    from parsegate.cli.parse.jobs.cancelling import cancel_if_unsent, describe_withdrawal, jobs_of_folder
-    from parsegate.cli.tables import printable
-
     if bool(job_ids) == (folder is not None):
         raise click.UsageError("Give either job ids or --folder.")
     unsent = unsent or folder is not None
@@ -300,8 +297,6 @@ def _show_erasures(answers: Iterator[Mapping[str, Any]], *, as_json: bool) -> No
 
 
 def _print_erasure(erasure: Mapping[str, Any]) -> None:
-    from parsegate.cli.tables import format_time, printable
-
     if erasure.get("outcome") == "blocked":
         click.echo(f"{printable(erasure['document_id'])}  was blocked before it arrived, so there is nothing to delete")
         return
@@ -320,7 +315,5 @@ def _print_erasure(erasure: Mapping[str, Any]) -> None:
 
 
 def _print_job(job: Mapping[str, Any]) -> None:
-    from parsegate.cli.job_details import job_lines
-
     for line in job_lines(job):
         click.echo(line)

@@ -4,11 +4,14 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import click
+lazy from rich import box
+lazy from rich.table import Table
 
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.connection import call_once
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.output import json_option, print_result
+lazy from parsegate.cli.tables import format_time, print_rows, print_table
 
 LIMIT_NAMES: Final = ("parse", "upload", "read", "hourly", "in_flight")
 
@@ -53,8 +56,6 @@ def set_limit(name: str, value: str, as_json: bool) -> None:
 
 
 def _print_waiting(jobs: Sequence[Mapping[str, Any]]) -> None:
-    from parsegate.cli.tables import format_time, print_rows
-
     rows = [
         {
             "waiting job": job["job_id"],
@@ -68,11 +69,6 @@ def _print_waiting(jobs: Sequence[Mapping[str, Any]]) -> None:
 
 
 def _print_limits(response: Mapping[str, Any]) -> None:
-    from rich import box
-    from rich.table import Table
-
-    from parsegate.cli.tables import print_table
-
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
     for heading in ("limit", "effective", "source", "used", "in progress", "waiting"):
         table.add_column(heading, justify="right" if heading in {"used", "in progress", "waiting"} else "left")

@@ -5,7 +5,7 @@ import platform
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime
 from importlib.metadata import version
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
 from pydantic import SecretStr
@@ -18,9 +18,12 @@ from domain.telemetry.logs import configure_logs
 from parsegate.cli.output import json_option, print_json
 from parsegate.runtime.data_folder import read_secret_keys
 from parsegate.runtime.database import existing_database
-
-if TYPE_CHECKING:
-    from parsegate.doctor.live_check import LiveFinding
+lazy from llamaparse.adapter import LlamaParseProvider
+lazy from llamaparse.client import LlamaParseClient
+lazy from llamaparse.identity import probe_is_simulator
+lazy from parsegate.doctor.live_check import LiveCheck, LiveFinding, max_cost
+lazy from parsegate.doctor.live_limit import CallLimit
+lazy from parsegate.doctor.live_session import LiveRun
 
 REGIONS: Final = {DEFAULT_BASE_URL: "LlamaCloud US", "https://api.cloud.eu.llamaindex.ai": "LlamaCloud EU"}
 SIMULATOR_NOTE: Final = "This check ran against the simulator, so it says nothing about LlamaParse."
@@ -45,13 +48,6 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
 
     Example: parsegate live-check
     """
-    from llamaparse.adapter import LlamaParseProvider
-    from llamaparse.client import LlamaParseClient
-    from llamaparse.identity import probe_is_simulator
-    from parsegate.doctor.live_check import LiveCheck, max_cost
-    from parsegate.doctor.live_limit import CallLimit
-    from parsegate.doctor.live_session import LiveRun
-
     configure_logs(logging.CRITICAL)
     settings, now = read_settings(), datetime.now(UTC)
     if settings.api_key is None:

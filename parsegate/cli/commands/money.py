@@ -29,6 +29,14 @@ from parsegate.cli.submission_options import (
 )
 from parsegate.cli.unknown_tenant import warn_if_unknown
 from parsegate_client import Client
+lazy from parsegate.cli.money_tables import quote_notes, quote_table, usage_table
+lazy from parsegate.cli.parse.inputs.exclude_patterns import ExcludePatterns, describe_excluded
+lazy from parsegate.cli.parse.inputs.finder import is_pattern
+lazy from parsegate.cli.parse.inputs.private_keys import is_private_key, key_warning
+lazy from parsegate.cli.savings.estimate import estimate_savings
+lazy from parsegate.cli.savings.report import describe_left_out, estimate_json, print_estimate
+lazy from parsegate.cli.tables import print_table, printable
+lazy from parsegate_client._uploads import part_name
 
 MAX_FILES_PER_REQUEST: Final = 50
 GROUPINGS: Final = ("day", "month", "tenant", "user", "token", "tag", "tier", "provenance")
@@ -55,9 +63,6 @@ def quote(
 
     Example: parsegate quote contracts
     """
-    from parsegate.cli.parse.inputs.exclude_patterns import ExcludePatterns, describe_excluded
-    from parsegate.cli.parse.inputs.finder import is_pattern
-
     names = [path for path in paths if not os.path.isdir(path) and not is_pattern(path)]
     for name in names:
         if not os.path.isfile(name):
@@ -85,8 +90,6 @@ def quote(
 
 def warn_of_keys(paths: Sequence[str]) -> None:
     """Warn of each of these files that is a private key."""
-    from parsegate.cli.parse.inputs.private_keys import is_private_key, key_warning
-
     for path in filter(is_private_key, paths):
         click.echo(key_warning(path), err=True)
 
@@ -95,9 +98,6 @@ def _show_estimate(
     paths: Sequence[str], exclude: Sequence[str], fields: Mapping[str, Any], settings: Settings, *, as_json: bool
 ) -> None:
     """Print what routing would save, without a server."""
-    from parsegate.cli.savings.estimate import estimate_savings
-    from parsegate.cli.savings.report import describe_left_out, estimate_json, print_estimate
-
     # A script may read the JSON, the warnings and the progress as one stream.
     estimate = estimate_savings(
         paths, fields, settings, exclude=exclude, logs_progress=not as_json, warns_of_patterns=not as_json
@@ -128,9 +128,6 @@ def show_quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) 
     if as_json:
         print_json(response)
     else:
-        from parsegate.cli.money_tables import quote_notes, quote_table
-        from parsegate.cli.tables import print_table
-
         print_table(quote_table(response))
         for line in (*quote_notes(response), *price_notes(response["files"]), rate_note(response)):
             click.echo(line)
@@ -170,14 +167,10 @@ def _quote(client: Client, files: Sequence[Path], fields: Mapping[str, Any]) -> 
 
 def file_part(path: Path, stack: ExitStack) -> tuple[str, tuple[str, BinaryIO]]:
     """Open a file, until `stack` closes, as a part of a multipart form."""
-    from parsegate_client._uploads import part_name
-
     try:
         # A name on disk need not be valid UTF-8.
         return "file", (part_name(click.format_filename(path.name)), stack.enter_context(path.open("rb")))
     except OSError as error:
-        from parsegate.cli.tables import printable
-
         raise RequestRejected(f"Cannot read {printable(path)}: {error.strerror}.") from None
 
 
@@ -219,8 +212,6 @@ def usage(
 
 
 def _print_usage(response: Mapping[str, Any]) -> None:
-    from parsegate.cli.money_tables import usage_table
-
     click.echo(usage_table(response))
     if "tag" in response["by"].split(",") and response["rows"]:
         click.echo("A job with several tags counts in the row of each, and once in the total.")

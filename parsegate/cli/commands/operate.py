@@ -36,6 +36,10 @@ from parsegate.cli.formatting import format_dollars
 from parsegate.cli.output import json_option, print_json
 from parsegate.runtime.data_folder import check_not_moved, lock_data_dir
 from parsegate.runtime.database import check_no_older_server, existing_database
+lazy from parsegate.cli.commands.accept_store import run_accept_store
+lazy from parsegate.cli.commands.db_import import run_import
+lazy from parsegate.cli.commands.restored_store import remove_deleted_again
+lazy from parsegate.cli.tables import print_table, text_cells, text_table
 
 _BUDGET_FIELDS: Final = {Period.DAY: "daily_budget_usd", Period.MONTH: "monthly_budget_usd"}
 
@@ -156,8 +160,6 @@ def _isoformat(moment: datetime | None) -> str | None:
 
 
 def _print_tokens(rows: Sequence[Mapping[str, Any]], now: str) -> None:
-    from parsegate.cli.tables import print_table, text_cells, text_table
-
     columns = ["name", "scope", "tenant", "user", "budget", "created", "used", "state"]
     if all(row["user_id"] is None for row in rows):
         columns.remove("user")
@@ -255,8 +257,6 @@ def import_data(data_dir: Path, yes: bool) -> None:
 
     Example: parsegate db import parsegate-data
     """
-    from parsegate.cli.commands.db_import import run_import
-
     run_import(data_dir, is_confirmed=yes)
 
 
@@ -271,8 +271,6 @@ def accept_store(yes: bool) -> None:
 
     Example: parsegate db accept-store
     """
-    from parsegate.cli.commands.accept_store import run_accept_store
-
     run_accept_store(is_confirmed=yes)
 
 
@@ -298,8 +296,6 @@ def restored(yes: bool, undo: bool, simulator: bool, store_only: bool) -> None:
     if undo and store_only:
         raise click.UsageError("--undo cannot be combined with --store-only.")
     if store_only:
-        from parsegate.cli.commands.restored_store import remove_deleted_again
-
         remove_deleted_again(settings, data_set, is_confirmed=yes)
         return
     if undo:

@@ -16,6 +16,7 @@ from parsegate.cli.local_memory.installation import hand_over_local_files
 from parsegate.cli.local_mode import read_status, upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate.cli.quote_notes import rate_note
+lazy from parsegate.cli.tables import printable
 
 _QUESTION: Final = "Upload these documents to LlamaParse?"
 _HEADINGS: Final = {
@@ -118,8 +119,6 @@ def _print_quote(response: Mapping[str, Any]) -> None:
 
 
 def _print_files(files: Sequence[Mapping[str, Any]]) -> None:
-    from parsegate.cli.tables import printable
-
     for meant_to_be_local, heading in _HEADINGS.items():
         group = [file for file in files if file["meant_to_be_local"] is meant_to_be_local]
         if group:

@@ -19,6 +19,7 @@ from parsegate.cli.data_choice import reads_data
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id
 from parsegate.cli.output import print_json
 from parsegate_client import Client, ParsegateError
+lazy from parsegate.cli.tables import print_rows, printable
 
 FORMATS = ("markdown", "text", "json", "items", "metadata", "forms")
 
@@ -88,8 +89,6 @@ def _warn(warnings: Iterable[str]) -> None:
 
 
 def _report(line: str) -> None:
-    from parsegate.cli.tables import printable
-
     click.echo(printable(line), err=True)
 
 
@@ -102,8 +101,6 @@ def _select_artifacts(artifacts: Sequence[Mapping[str, Any]], names: Sequence[st
 
 
 def _print_list(artifacts: Sequence[Mapping[str, Any]]) -> None:
-    from parsegate.cli.tables import print_rows
-
     rows = [
         {
             "name": artifact["name"],

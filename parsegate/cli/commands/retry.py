@@ -18,6 +18,7 @@ from parsegate.cli.local_mode import read_status, upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate.cli.unknown_tenant import warn_if_unknown
 from parsegate_client import Client, Conflict, InvalidRequest, NotFound, PermissionDenied
+lazy from parsegate.cli.tables import printable
 
 PAGE_SIZE: Final = 1000
 REFUSALS: Final = (Conflict, InvalidRequest, NotFound, PermissionDenied)
@@ -140,8 +141,6 @@ def _report_repeat(job_id: str, retry_id: str) -> None:
 
 
 def _print_review(quotes: Mapping[str, Json]) -> None:
-    from parsegate.cli.tables import printable
-
     uploads = {job_id: quote for job_id, quote in quotes.items() if quote["is_uploaded"]}
     if uploads:
         click.echo("To be uploaded to LlamaParse:", err=True)

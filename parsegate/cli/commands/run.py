@@ -7,14 +7,34 @@ from contextlib import closing
 from typing import Final
 
 import click
+lazy from prometheus_client import start_http_server
 
-from domain.config.sources import redact_url
+from domain.config.sources import TOKEN_FILE, redact_url
 from domain.errors import BadSetting
 from domain.settings import Mode, Settings, check_server_settings, read_settings
 from domain.telemetry.logs import configure_logs
 from parsegate.cli.commands.parameters import PORT, RATE
 from parsegate.cli.formatting import mode_name
 from parsegate.cli.output import print_location_warnings
+lazy import actors
+lazy from actors.joining import joining_shared_data
+lazy from actors.missing_key import skip_wait_in_children, turns_local_for_lack_of_key
+lazy from actors.roles import Role
+lazy from actors.startup import warn_about_parsers
+lazy from domain.telemetry.traces import configure_traces
+lazy from domain.wire.messages import QUEUES
+lazy from gateway.server.threaded import bind
+lazy from llamaparse.simulator import SimulatorSettings, run
+lazy from models.admin.runtime_settings import configure_mode, effective_mode
+lazy from models.db.database import close_connection, server_now
+lazy from models.trial.open_data import is_trial
+lazy from parsegate.runtime.gateway import running_gateway
+lazy from parsegate.runtime.local_work import describe_leaving_work
+lazy from parsegate.runtime.scheduler import running_scheduler
+lazy from parsegate.runtime.simulator import running_simulator
+lazy from parsegate.runtime.stack import running_up
+lazy from parsegate.runtime.supervisor import wait_for_signal
+lazy from parsegate_local.pool import ParserPool
 
 DEFAULT_PORT: Final = 8080
 WORKER_BOOT_S: Final = 30
@@ -42,15 +62,10 @@ def up(host: str, port: int, proxy_headers: str | None, simulator: bool) -> None
 
     Example: parsegate up --simulator --port 8080
     """
-    from parsegate.runtime.stack import running_up
-    from parsegate.runtime.supervisor import wait_for_signal
-
     configure_telemetry("up")
     settings, provider = _read_settings(proxy_headers, simulator=simulator), None
     print_location_warnings(settings)
     if simulator:
-        from parsegate.runtime.simulator import running_simulator
-
         provider = running_simulator
     with running_up(settings, host, port, provider, before_work=lambda: _warn_of_local_work(settings)) as gateway:
         print_mode(settings, simulator=simulator)
@@ -76,14 +91,6 @@ def gateway(host: str, port: int, proxy_headers: str | None) -> None:
 
     Example: parsegate gateway --host 0.0.0.0 --port 8080
     """
-    from actors.joining import joining_shared_data
-    from actors.roles import Role
-    from actors.startup import warn_about_parsers
-    from gateway.server.threaded import bind
-    from parsegate.runtime.gateway import running_gateway
-    from parsegate.runtime.supervisor import wait_for_signal
-    from parsegate_local.pool import ParserPool
-
     configure_telemetry("gateway")
     settings = _read_settings(proxy_headers)
     listener = bind(host, port)
@@ -108,13 +115,6 @@ def worker(processes: int, threads: int, queues: str | None, metrics_port: int |
 
     Example: parsegate worker --processes 2 --threads 8
     """
-    from actors.joining import joining_shared_data
-    from actors.missing_key import skip_wait_in_children, turns_local_for_lack_of_key
-    from actors.roles import Role
-    from domain.wire.messages import QUEUES
-    from models.admin.runtime_settings import configure_mode
-    from models.db.database import close_connection, server_now
-
     configure_logs()
     settings = _read_settings()
     with joining_shared_data(require_secret_key(settings), Role.WORKER) as guard:
@@ -154,17 +154,9 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
 
     Example: parsegate clock
     """
-    import actors
-    from actors.joining import joining_shared_data
-    from actors.roles import Role
-    from parsegate.runtime.scheduler import running_scheduler
-    from parsegate.runtime.supervisor import wait_for_signal
-
     configure_logs()
     settings = require_secret_key(_read_settings())
     if metrics_port is not None:
-        from prometheus_client import start_http_server
-
         start_http_server(metrics_port, metrics_host)
     with joining_shared_data(settings, Role.CLOCK) as guard:
         context = actors.boot.start(actors.broker, settings, "parsegate scheduler", guard=guard)
@@ -218,9 +210,6 @@ def simulator(
 
     Example: parsegate simulator --fault webhook-lost=0.2
     """
-    from gateway.server.threaded import bind
-    from llamaparse.simulator import SimulatorSettings, run
-
     configure_logs()
     try:
         settings = SimulatorSettings(
@@ -256,17 +245,12 @@ def configure_telemetry(process_name: str) -> None:
     Raises:
         BadSetting: tracing is enabled but its packages are not installed.
     """
-    from domain.telemetry.traces import configure_traces
-
     configure_logs()
     configure_traces(process_name)
 
 
 def print_mode(settings: Settings, *, simulator: bool = False) -> None:
     """Print the effective mode and its source on standard error. The database must be open."""
-    from models.admin.runtime_settings import effective_mode
-    from models.trial.open_data import is_trial
-
     has_provider = settings.api_key is not None or simulator
     configured = settings.mode or (Mode.REAL if has_provider else Mode.LOCAL)
     effective = effective_mode(configured, settings.mode_source, names_local_mode=settings.names_local_mode)
@@ -290,16 +274,12 @@ def print_mode(settings: Settings, *, simulator: bool = False) -> None:
 
 
 def _warn_of_local_work(settings: Settings) -> None:
-    from parsegate.runtime.local_work import describe_leaving_work
-
     if (warning := describe_leaving_work(settings)) is not None:
         click.echo(f"warning: {warning}", err=True)
 
 
 def _print_login(settings: Settings, url: str) -> None:
     """Name the token's file rather than the token, because this output is often logged."""
-    from domain.config.sources import TOKEN_FILE
-
     click.echo(f"dashboard: {url}/dashboard (log in with the token in {settings.data_dir / TOKEN_FILE})", err=True)
     click.echo(f"API reference: {url}/docs", err=True)
 

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import click
+lazy from rich.cells import cell_len, set_cell_size
 
 from domain.ids import NO_USER
 from domain.spreadsheet_cells import name_cell
@@ -17,6 +18,7 @@ from parsegate.cli.formatting import pluralize, short_name
 from parsegate.cli.output import json_option, print_json
 from parsegate.cli.unknown_tenant import warn_if_unknown
 from parsegate_client import Client
+lazy from parsegate.cli.tables import SHORT_ID_CHARS, format_time, printable
 
 SentFile = Mapping[str, Any]
 
@@ -85,8 +87,6 @@ def _csv_cell(value: str | bool | None) -> str:
 
 def _print_table(files: Sequence[SentFile]) -> None:
     """Print a line for each file. The list has no limit, and `rich` is too slow for thousands of rows."""
-    from rich.cells import cell_len, set_cell_size
-
     # A script reads full ids and hashes from a pipe, unless it asked for a width.
     is_short = sys.stdout.isatty() or "COLUMNS" in os.environ
     rows = [_cells(file, is_short=is_short) for file in files]
@@ -97,8 +97,6 @@ def _print_table(files: Sequence[SentFile]) -> None:
 
 
 def _cells(file: SentFile, *, is_short: bool) -> dict[str, str]:
-    from parsegate.cli.tables import SHORT_ID_CHARS, format_time, printable
-
     user = "-" if file["user_id"] == str(NO_USER) else file["user_name"] or file["user_id"]
     sha256 = file["sha256"] or "-"
     cells = {

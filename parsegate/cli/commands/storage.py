@@ -9,6 +9,7 @@ from domain.config.storage_quotas import format_size
 from parsegate.cli.connection import call_once
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.output import print_result
+lazy from parsegate.cli.tables import print_rows
 
 
 @click.command()
@@ -24,8 +25,6 @@ def storage(as_json: bool) -> None:
 
 
 def _print_storage(response: Mapping[str, Any]) -> None:
-    from parsegate.cli.tables import print_rows
-
     rows = [
         {
             "tenant": item["tenant"],

@@ -28,6 +28,14 @@ from parsegate.cli.local_memory.server_choices import ServerChoices, tag_documen
 from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, fields_for_inputs, read_status
 from parsegate.cli.parse.server.joined_server import PlanPrice, keep_to_own_budget
 from parsegate_client import Client
+lazy from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
+lazy from parsegate.cli.parse.inputs.finder import Input
+lazy from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
+lazy from parsegate.cli.parse.plan.fingerprints import Fingerprints
+lazy from parsegate.cli.parse.plan.planner import Task
+lazy from parsegate.cli.parse.pricing.quote import check_fields, is_routed, price_plan
+lazy from parsegate.cli.parse.record.manifest import Entry
+lazy from parsegate.cli.tables import printable
 
 
 class FileSubmission(NamedTuple):
@@ -121,8 +129,6 @@ def plan_submissions(
 
 
 def _check_marks(files: Mapping[Path, File], places: Places) -> None:
-    from parsegate.cli.tables import printable
-
     problems = places.check_marks(files.values())
     for path, file in files.items():
         if file in problems:
@@ -131,8 +137,6 @@ def _check_marks(files: Mapping[Path, File], places: Places) -> None:
 
 def _check_marked_copies(client: Client, files: Sequence[tuple[Path, str]], fields: Mapping[str, Any]) -> None:
     """A place does not tag what a paid run has parsed. With a mark, such a file gets only a result that is free."""
-    from parsegate.cli.tables import printable
-
     for path, sha256 in files:
         if not _price(client, [(path, sha256)], fields, with_routing=True).is_free:
             raise RequestRejected(printable(f"{path}: {notes.MARKED_COPY} Nothing was submitted."))
@@ -154,8 +158,6 @@ def _tag_placed(
         _note(note)
     if not contents:
         return
-    from parsegate.cli.parse.pricing.quote import check_fields, is_routed
-
     routed = () if is_routed(check_fields(choices.server.client, fields)) else None
     contents -= find_public_copies(contents, choices.server, (), routed)
     known.tagged.update({content: [] for content in contents})
@@ -165,8 +167,6 @@ def _tag_placed(
 def _spread_choice(files: Sequence[File], choices: Choices, settings: Settings, given: Mode | None) -> None:
     """Stop the waiting uploads of files for which this command has chosen local mode."""
     if given is Mode.LOCAL and choices.server.unsent_job_ids:
-        from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
-
         cancel_uploads(choices.server.client, choices.server.unsent_job_ids, _note)
     pass_on_choice(settings, {file.content for file in files}, given, _note)
     if given is Mode.LOCAL and choices.has_failed_at_home:
@@ -174,8 +174,6 @@ def _spread_choice(files: Sequence[File], choices: Choices, settings: Settings, 
 
 
 def _note(text: str) -> None:
-    from parsegate.cli.tables import printable
-
     click.echo(printable(text), err=True)
 
 
@@ -183,13 +181,6 @@ def _price(
     client: Client, files: Iterable[tuple[Path, str]], fields: Mapping[str, Any], with_routing: bool
 ) -> PlanPrice:
     """Price the files, each given with its hash, as ``parse`` would."""
-    from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
-    from parsegate.cli.parse.inputs.finder import Input
-    from parsegate.cli.parse.plan.fingerprints import Fingerprints
-    from parsegate.cli.parse.plan.planner import Task
-    from parsegate.cli.parse.pricing.quote import check_fields, is_routed, price_plan
-    from parsegate.cli.parse.record.manifest import Entry
-
     sample = check_fields(client, fields)
     decisions = {}
     for path, sha256 in files:
@@ -203,8 +194,6 @@ def _price(
 
 
 def _note_non_documents(files: Sequence[Path]) -> None:
-    from parsegate.cli.parse.inputs.finder import Input
-
     for name in map(str, files):
         if Input(name, name, name, name).is_non_document():
             _note(f"{name}: {NON_DOCUMENT_WARNING}")
@@ -238,8 +227,6 @@ def quote_submissions(submissions: Sequence[FileSubmission], as_json: bool) -> N
 
 
 def _sha256(path: Path) -> str:
-    from parsegate.cli.tables import printable
-
     try:
         with path.open("rb") as file:
             return hashlib.file_digest(file, "sha256").hexdigest()

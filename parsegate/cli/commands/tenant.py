@@ -13,6 +13,7 @@ from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, connect
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.output import json_option, print_json
 from parsegate_client import Client
+lazy from parsegate.cli.tables import printable
 
 MIN_POLL_S: Final = 0.5
 POLL_PAUSE_FACTOR: Final = 20
@@ -75,8 +76,6 @@ def delete_tenant(name: str, yes: bool, as_json: bool) -> None:
 
 def _show_plan(state: Mapping[str, Any], *, yes: bool, as_json: bool) -> None:
     """Say what will go, and ask for confirmation unless the deletion has begun."""
-    from parsegate.cli.tables import printable
-
     name = printable(state["tenant"])
     has_begun = state["deletion"] is not None and not _is_finished(state)
     if not (yes and as_json):  # A script may read both outputs as one stream.
@@ -138,8 +137,6 @@ def _describe_progress(state: Mapping[str, Any]) -> str:
 
 
 def _describe_outcome(state: Mapping[str, Any]) -> Iterator[str]:
-    from parsegate.cli.tables import printable
-
     name = printable(state["tenant"])
     if _is_finished(state):
         yield f"Deleted tenant {name}."

@@ -11,6 +11,7 @@ from parsegate.cli.connection import call, call_once, connect
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id
 from parsegate.cli.output import json_option, print_result
+lazy from parsegate.cli.tables import format_time, print_rows, print_table, printable, text_cells, text_table
 
 
 @click.group()
@@ -40,8 +41,6 @@ def _print_rejected(response: Mapping[str, Any]) -> None:
     if not response["counts"]:
         click.echo("No rejected webhooks.")
         return
-    from parsegate.cli.tables import format_time, print_table, printable, text_cells, text_table
-
     for reason, count in response["counts"].items():
         click.echo(printable(f"{count:,} {reason.replace('_', ' ')}"))
     table = text_table("time", "reason", "job", "body")
@@ -89,8 +88,6 @@ def _print_deliveries(items: Sequence[Mapping[str, Any]]) -> None:
     if not items:
         click.echo("No deliveries found.")
         return
-    from parsegate.cli.tables import print_rows, printable
-
     rows = [
         {
             "delivery": item["delivery_id"],
@@ -157,8 +154,6 @@ def _print_endpoints(items: Sequence[Mapping[str, Any]]) -> None:
     if not items:
         click.echo("No failing or disabled endpoints.")
         return
-    from parsegate.cli.tables import format_time, print_rows
-
     rows = [
         {
             "endpoint": item["endpoint_id"],
@@ -180,8 +175,6 @@ def enable_endpoint(endpoint_id: object) -> None:
 
     Example: parsegate webhooks enable 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
     """
-    from parsegate.cli.tables import printable
-
     response = call_once("POST", f"/v1/endpoints/{endpoint_id}/enable")
     status = "is enabled again. The events that it missed are queued for delivery."
     if response["disabled_at"] is None:

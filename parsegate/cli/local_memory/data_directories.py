@@ -15,12 +15,17 @@ from domain.errors import ParsegateError
 from domain.settings import Mode, Settings
 from parsegate.cli.connection import connect
 from parsegate.cli.formatting import sentence
-from parsegate.cli.loading import loading_modules
 from parsegate.cli.local_memory.installation import is_users_installation
 from parsegate.cli.local_memory.server_choices import ServerChoices, file_hashes, tag_documents
+from parsegate.runtime.data_folder import database_exists
 from parsegate.runtime.second_ledger import list_data_directories
 from parsegate_client import Client
 from parsegate_client import ParsegateError as ClientError
+lazy from models.db.startup import database_url
+lazy from models.trial.marker import DataSet
+lazy from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
+lazy from parsegate.runtime.database import existing_database
+lazy from parsegate.runtime.reader import running_reader
 
 Note = Callable[[str], None]
 _OF_ONE_DIRECTORY: Final = ("database_url", "results_url", "amqp_url", "client_url", "client_token")
@@ -69,13 +74,6 @@ def tell_other_directories(settings: Settings, tell: Callable[[Client, Note], ob
 @contextmanager
 def connecting_to_stored_data(settings: Settings) -> Iterator[Client | None]:
     """Serve a data directory's live data without running any job, also beside its server. None if there is none."""
-    with loading_modules():
-        from models.db.startup import database_url
-        from models.trial.marker import DataSet
-        from parsegate.runtime.data_folder import database_exists
-        from parsegate.runtime.database import existing_database
-        from parsegate.runtime.reader import running_reader
-
     if not database_exists(database_url(settings)):
         yield None
         return
@@ -92,8 +90,6 @@ def _choose_files(contents: Collection[str], client: Client, note: Note, *, canc
     server.ask_for_results(contents)
     server.record(set(contents) - server.bought)
     if cancels and server.unsent_job_ids:
-        from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
-
         cancel_uploads(client, server.unsent_job_ids, note)
 
 

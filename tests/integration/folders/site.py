@@ -33,11 +33,11 @@ from models.db.database import database
 from models.db.startup import configure_budget
 from models.tables import Attempt, Job
 from parsegate.cli import cli
+from parsegate.cli.commands import run as server_commands
 from parsegate.cli.parse.jobs import runner
 from parsegate.cli.parse.record.manifest import Manifest
 from parsegate.cli.parse.server import opening, own_server
 from parsegate.cli.savings import readers
-from parsegate.runtime import stack as runtime
 from parsegate.runtime.supervisor import RunningServer
 from parsegate_client import Client
 from tests.support.database import state_of
@@ -245,7 +245,8 @@ class Site:
         outcome = Outcome()
         with pytest.MonkeyPatch.context() as patch:
             self._watch(patch, outcome, kill_at)
-            patch.setattr(runtime, "running_up", self._running_up)
+            for module in (opening, server_commands):
+                patch.setattr(module, "running_up", self._running_up)
             patch.setattr(opening, "configure_logs", lambda _: None)
             done = CliRunner().invoke(cli, arguments, env=self.connect(routing))
             for thread in threading.enumerate():

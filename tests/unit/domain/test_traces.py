@@ -13,11 +13,11 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from opentelemetry.trace import SpanKind, use_span
 
-from domain.errors import BadSetting
 from domain.telemetry import traces
 from domain.telemetry.traces import ENDPOINT_VARIABLES, begin_span, configure_traces, is_traced, trace_correlation_id
 from gateway.http.middleware import RequestLog
 from gateway.http.request_metrics import RequestTimes
+from tests.support.system.processes import run_in
 
 
 @pytest.fixture(autouse=True)
@@ -57,15 +57,21 @@ def test_without_a_collector_nothing_is_recorded() -> None:
     assert not is_traced()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"])
-def test_collector_without_the_otel_extra_is_reported(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(name, "http://127.0.0.1:1")
-    monkeypatch.delitem(sys.modules, "domain.telemetry.trace_export", raising=False)
-    monkeypatch.setitem(sys.modules, "opentelemetry.exporter.otlp.proto.http.trace_exporter", None)
-    with pytest.raises(BadSetting) as refused:
-        configure_traces("worker")
-    for part in ("OTEL_EXPORTER_OTLP_ENDPOINT", "opentelemetry.exporter.otlp.proto.http.trace_exporter", "'otel'"):
-        assert part in str(refused.value)
+def test_collector_without_the_otel_extra_is_reported(name, tmp_path):
+    missing = "opentelemetry.exporter.otlp.proto.http.trace_exporter"
+    # Another process, because this one may have resolved the lazy import.
+    program = f"""
+import os, sys
+os.environ[{name!r}] = "http://127.0.0.1:1"
+sys.modules[{missing!r}] = None
+from domain.telemetry.traces import configure_traces
+configure_traces("worker")
+"""
+    error = run_in(tmp_path, sys.executable, "-c", program).stderr.splitlines()[-1]
+    for part in ("BadSetting", "OTEL_EXPORTER_OTLP_ENDPOINT", missing, "'otel'"):
+        assert part in error
 
 
 def test_each_request_gets_a_span_except_metrics_scrapes(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -17,6 +17,7 @@ from domain.errors import BadSetting, RequestRejected, StoreUnavailable
 from models.storage.remote.backend import FsspecBackend
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import MAX_STAGED_AGE_S, STAGING, Store, staged_path
+from tests.support.system.processes import run_in
 
 
 def test_staged_files_are_synced_once_each_and_their_folder_once(tmp_path, monkeypatch):
@@ -98,13 +99,19 @@ def test_programming_error_is_not_reported_as_an_outage(tmp_path: Path) -> None:
         Store(str(tmp_path)).read("a\0b")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("scheme", "extra"), [("s3", "s3"), ("gs", "gcs"), ("az", "azure"), ("abfs", "azure")])
-def test_missing_client_names_its_extra(scheme: str, extra: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in ("botocore", "botocore.config", "gcsfs", "adlfs"):
-        monkeypatch.setitem(sys.modules, module, None)
-    monkeypatch.delitem(sys.modules, "models.storage.remote.s3", raising=False)
-    with pytest.raises(BadSetting, match=rf"parsegate\[{extra}\]"):
-        Store(f"{scheme}://bucket/prefix")
+def test_missing_client_names_its_extra(scheme, extra, tmp_path):
+    # Another process, because this one may have resolved the lazy import.
+    program = f"""
+import sys
+sys.modules.update(dict.fromkeys(["botocore", "botocore.config", "gcsfs", "adlfs"]))
+from models.storage.store import Store
+Store("{scheme}://bucket/prefix")
+"""
+    error = run_in(tmp_path, sys.executable, "-c", program).stderr.splitlines()[-1]
+    assert "BadSetting" in error
+    assert f"parsegate[{extra}]" in error
 
 
 def test_access_point_takes_the_place_of_the_bucket() -> None:

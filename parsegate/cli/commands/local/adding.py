@@ -30,6 +30,11 @@ from parsegate.cli.local_mode import read_status
 from parsegate.cli.tables import printable
 from parsegate_client import Client
 from parsegate_client import ParsegateError as ClientError
+lazy from parsegate.cli.parse.inputs.finder import Finder
+lazy from parsegate.cli.parse.jobs.cancelling import unfinished_jobs
+lazy from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
+lazy from parsegate.cli.parse.plan.planner import read_input
+lazy from parsegate.cli.parse.results.writer import FileFailed
 
 PAID_BEFORE: Final = (
     "It was uploaded to LlamaParse before. Its copies elsewhere are not covered, unless you add the file itself."
@@ -110,9 +115,6 @@ def _describe(path: str, problem: OSError | None, *, is_remembered: bool) -> Non
 
 def _read_files(paths: Sequence[str], settings: Settings) -> dict[str, File]:
     """Hash the files that a run with the tag would find. An empty or unreadable one has no content to protect."""
-    from parsegate.cli.parse.inputs.finder import Finder
-    from parsegate.cli.parse.plan.planner import read_input
-    from parsegate.cli.parse.results.writer import FileFailed
 
     def warn(name: str, problem: str) -> None:
         _note(f"warning   {name}: {problem} So its copies and waiting jobs are not covered.")
@@ -163,9 +165,6 @@ def _protect(names: Mapping[str, str], below_marks: Set[str], client: Client, no
     A paid file below a mark gets no tag. It may be a copy of a public file, whose later versions a tag would keep
     local for good, and the mark alone prevents another upload.
     """
-    from parsegate.cli.parse.jobs.cancelling import unfinished_jobs
-    from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
-
     server = ServerChoices(client)
     server.ask_for_results(below_marks)
     documents = tag_files(names.keys() - server.bought, client, note)

@@ -10,6 +10,10 @@ from domain.errors import ParserUnavailable, StoreUnavailable
 from domain.settings import Settings
 from parsegate.cli.formatting import sentence
 from parsegate_client import APIError
+lazy from domain.config.trial_locations import sqlite_path
+lazy from models.db.startup import configured_store_url, database_url
+lazy from models.storage.store import Store
+lazy from models.storage.write_check import MIN_FREE_BYTES, find_write_problem, refuses_uploads
 
 ASK_DOCTOR: Final = "For more, run 'parsegate doctor' with the server's settings."
 RESUME: Final = "Once that is fixed, run the same command to resume; nothing is paid twice."
@@ -24,10 +28,6 @@ def check_disks(settings: Settings) -> None:
     """Raise `StoreUnavailable` if a disk of the server on this data folder is full. See `naming_full_disks`."""
     if not _find_full_disks(settings):
         return
-    from models.db.startup import configured_store_url, database_url
-    from models.storage.store import Store
-    from models.storage.write_check import find_write_problem, refuses_uploads
-
     # Some network file systems only report that they are full.
     store = Store(configured_store_url(settings), spool=settings.data_dir)
     if refuses_uploads(problem := find_write_problem(store, database_url(settings))):
@@ -56,8 +56,6 @@ def naming_full_disks(settings: Settings) -> Iterator[None]:
 
 
 def _find_full_disks(settings: Settings) -> dict[Path, int]:
-    from models.storage.write_check import MIN_FREE_BYTES
-
     return {folder: free for folder, free in _free_bytes(settings).items() if free < MIN_FREE_BYTES}
 
 
@@ -65,9 +63,6 @@ def _free_bytes(settings: Settings) -> dict[Path, int]:
     """The room on each local disk that the server writes to, by one of its folders. Empty for a configured server."""
     if settings.client_url is not None:
         return {}
-    from domain.config.trial_locations import sqlite_path
-    from models.db.startup import configured_store_url, database_url
-
     folders = [settings.data_dir.absolute(), Path(configured_store_url(settings).removeprefix("file://"))]
     if (url := database_url(settings)).startswith("sqlite:"):
         folders.append(sqlite_path(url).parent)

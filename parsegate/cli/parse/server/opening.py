@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TextIO
+from typing import Any, Final, TextIO
 from urllib.parse import urlsplit
 
 from domain.config.sources import LOCK_FILE, USERS_LOCK_FILE, redact_url
@@ -20,15 +20,15 @@ from domain.settings import Mode, Settings
 from domain.telemetry.logs import configure_logs
 from models.storage.data_directory import create_data_dir
 from parsegate.cli.connection import LOOPBACK_HOSTS, UPLOAD_TIMEOUT_S, connect, uses_server_of_data_dir
-from parsegate.cli.loading import loading_modules
 from parsegate.cli.local_memory.installation import open_token_log
 from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, read_status
 from parsegate.cli.parse.record.manifest import Origin
 from parsegate.cli.parse.server.interface import Host, Server, trial_name
 from parsegate.runtime.data_folder import OFFLINE_MARK, is_locked, read_line, wait_for_lock
-
-if TYPE_CHECKING:
-    from parsegate.cli.parse.server.own_server import OwnServer
+lazy from models.db.startup import check_startup_settings
+lazy from parsegate.cli.parse.server.own_server import OwnServer
+lazy from parsegate.runtime.simulator import running_simulator
+lazy from parsegate.runtime.stack import running_up
 
 START_POLL_S: Final = 0.1
 MAX_RETRIES: Final = 6
@@ -164,11 +164,6 @@ def _start_unless_running(
 
 @contextlib.contextmanager
 def _embedded_stack(settings: Settings, *, simulator: bool, note: Note, mode: Mode | None) -> Iterator[OwnServer]:
-    with loading_modules():
-        from models.db.startup import check_startup_settings
-        from parsegate.cli.parse.server.own_server import OwnServer
-        from parsegate.runtime.stack import running_up
-
     configure_logs(logging.INFO if os.environ.get("PARSEGATE_DEBUG") else logging.CRITICAL)
     # The public URL does not lead to this short-lived port, so poll instead of waiting for webhooks.
     settings = settings.model_copy(update={"public_url": None})
@@ -180,8 +175,6 @@ def _embedded_stack(settings: Settings, *, simulator: bool, note: Note, mode: Mo
 
     provider = None
     if simulator:
-        from parsegate.runtime.simulator import running_simulator
-
         provider = running_simulator
     with running_up(
         settings, "127.0.0.1", 0, provider, is_idle=True, is_offline=is_offline, command_mode=mode
