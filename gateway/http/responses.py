@@ -3,7 +3,7 @@
 import json
 from datetime import datetime
 from decimal import Decimal
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, TypeAlias, TypeVar
 from uuid import UUID
 
 import falcon.media
@@ -30,7 +30,9 @@ GivenId = Annotated[
 Time = Annotated[datetime, PlainSerializer(format_utc), WithJsonSchema({"type": "string", "format": "date-time"})]
 Number = Annotated[Decimal, PlainSerializer(json_number), WithJsonSchema({"type": "number"})]
 """An amount in credits or dollars, never in millicredits."""
-type Omittable[_T] = _T | SkipJsonSchema[None]
+_T = TypeVar("_T")
+# With a `type` statement, pydantic would give each use a named schema, and generated clients a class for it.
+Omittable: TypeAlias = _T | SkipJsonSchema[None]  # noqa: UP040
 """A field that is either present or left out, and never null. Its default is None; to leave it out, do not set it."""
 
 # Fields that several responses have.

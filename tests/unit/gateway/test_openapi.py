@@ -68,6 +68,14 @@ def test_document_is_valid_openapi(spec: dict[str, Any]) -> None:
             found = found[part]
 
 
+def test_schemas_have_plain_names(spec):
+    """Generated clients take these names. Pydantic would make one up for each use of a generic alias or model."""
+    schemas = spec["components"]["schemas"]
+
+    assert [name for name in schemas if not re.fullmatch("[A-Z][A-Za-z0-9]+", name)] == []
+    assert schemas["ParseJobResponse"]["properties"]["usage"] == {"$ref": "#/components/schemas/CreditsResponse"}
+
+
 def test_every_operation_has_an_id_parameters_summary_and_security(
     table: dict[str, Resource], spec: dict[str, Any]
 ) -> None:
