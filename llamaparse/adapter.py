@@ -1,6 +1,5 @@
 """The `Provider` for LlamaParse. It translates between the neutral types and the client's wire format."""
 
-import mimetypes
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from datetime import datetime, timedelta
@@ -79,11 +78,8 @@ class LlamaParseProvider:
         self.client.close()
 
     def upload(self, content: BinaryIO, filename: str, attempt_id: UUID) -> Upload:
-        content_type = mimetypes.guess_type(filename)[0] or "application/octet-stream"
         with self._request(EndpointGroup.UPLOAD):
-            file = self.client.upload_file(
-                content, filename, content_type=content_type, external_file_id=str(attempt_id)
-            )
+            file = self.client.upload_file(content, filename, external_file_id=str(attempt_id))
         return Upload(file.id, file.project_id, file.server_date)
 
     def create(self, request: JobRequest, *, until: float | None = None) -> ProviderJob:

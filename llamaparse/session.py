@@ -1,6 +1,7 @@
 """The HTTP session with the provider: connections, timeouts and streamed uploads."""
 
 import io
+import mimetypes
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -79,7 +80,10 @@ class UploadStream:
     def __init__(self, content: BinaryIO, filename: str, content_type: str | None = None) -> None:
         # A name that is not UTF-8 cannot be sent, and a part without a name would not count as a file.
         self.filename = filename.encode("utf-8", "replace").decode() or "document"
-        self.content_type = content_type if content_type and _MEDIA_TYPE.fullmatch(content_type) else None
+        if content_type is None or not _MEDIA_TYPE.fullmatch(content_type):
+            # httpx would guess too, but it reads a name like "Re: bill #12.pdf" as a URL.
+            content_type = mimetypes.guess_file_type(self.filename)[0] or "application/octet-stream"
+        self.content_type = content_type
         self._content = content
         self._sent = 0
         try:

@@ -96,6 +96,20 @@ def test_any_file_name_can_be_sent(filename: str, sent: str) -> None:
     assert f'filename="{sent}"'.encode() in sent_with(io.BytesIO(b"x"), filename)[0]
 
 
+@pytest.mark.parametrize(
+    ("filename", "content_type"),
+    [
+        ("Re: bill #12.pdf", "application/pdf"),
+        ("Re: paid?.pdf", "application/pdf"),
+        ("data:2026,final.pdf", "application/pdf"),
+        ("Re: bill.pdf;2.png", "image/png"),
+        ("Re: bill.pdf#12", "application/octet-stream"),
+    ],
+)
+def test_a_file_name_is_not_read_as_a_url(filename, content_type):
+    assert f"Content-Type: {content_type}\r\n\r\n".encode() in sent_with(io.BytesIO(b"x"), filename)[0]
+
+
 @pytest.mark.parametrize("content_type", ["text/plain\r\nX: y", "nonsense", ""])
 def test_a_malformed_content_type_is_not_sent(content_type: str) -> None:
     assert b"Content-Type: application/pdf\r\n\r\n" in sent_with(io.BytesIO(b"x"), content_type=content_type)[0]
