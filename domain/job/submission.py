@@ -3,7 +3,6 @@
 import json
 import posixpath
 import re
-import unicodedata
 from hashlib import sha256
 from typing import Annotated, Any, Final, NamedTuple
 from urllib.parse import unquote
@@ -12,6 +11,7 @@ from uuid import UUID
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PrivateAttr, StringConstraints, field_validator
 
 from domain.config.values import MAX_CALLBACK_BYTES
+from domain.displayable import is_displayable
 from domain.ids import DEFAULT_TENANT as DEFAULT_TENANT
 from domain.ids import NO_USER as NO_USER
 from domain.ids import CallerId, external_id, internal_id, private_id
@@ -63,8 +63,6 @@ _NOT_IN_FINGERPRINT: Final = {
 }
 """A repeat may differ in these. The commands add some by themselves, which must not make a repeat a conflict."""
 _EXTENSION = re.compile(r"[a-z0-9]{1,10}")
-_JOINERS: Final = "\u200c\u200d"
-"""Invisible, but part of the spelling of Persian and Indic words, and of emoji."""
 
 
 class Submission(BaseModel):
@@ -250,11 +248,6 @@ def safe_filename(name: str) -> str:
     base = posixpath.basename(name.replace("\\", "/"))
     kept = "".join(character for character in base if is_displayable(character)).lstrip(" ").rstrip()
     return kept[-MAX_NAME:] if kept not in {"", ".", ".."} else "document"
-
-
-def is_displayable(character: str) -> bool:
-    """Like `str.isprintable`, but also true for joiners and for every kind of space, such as no-break."""
-    return character.isprintable() or character in _JOINERS or unicodedata.category(character) == "Zs"
 
 
 def describe_size_limit(max_bytes: int) -> str:

@@ -7,7 +7,7 @@ from urllib.parse import unquote
 
 import falcon.asgi
 
-from domain.job.submission import is_displayable
+from domain.displayable import is_displayable
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import parse_json
 from gateway.http.middleware import header_text

@@ -11,8 +11,8 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
+from domain.displayable import is_displayable
 from domain.job.provenance_labels import provenance_label
-from domain.job.submission import is_displayable
 from parsegate.cli.formatting import format_dollars, short_name
 
 Job = Mapping[str, Any]
