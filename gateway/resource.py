@@ -33,7 +33,7 @@ class Resource(Service):
     scopes: Mapping[str, TokenScope] | None = {}
     """The scope that each HTTP method requires, or None if the resource is public."""
     is_open_locally = False
-    """Whether a request that is not forwarded, and whose address is not global, needs no token."""
+    """Whether a request that is not forwarded, and whose address is local, needs no token."""
     operations: Mapping[str, Operation] = {}
     """The description of each HTTP method for ``/openapi.json``."""
 

@@ -51,7 +51,7 @@ class Metrics(Resource):
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get Prometheus metrics.
 
-        No token is needed for a request that is not forwarded, and comes from an address that is not global.
+        No token is needed for a request that is not forwarded, and comes from a loopback or private address.
         While the database is unavailable, only the metrics of this process are returned.
         """
         if self._pending_scrape is None or self._pending_scrape.done():

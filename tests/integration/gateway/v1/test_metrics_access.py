@@ -11,7 +11,10 @@ from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway
 
 LOCAL = ["127.0.0.1", "::1", "10.231.77.5", "192.168.1.9", "100.64.0.7", "fd00::5", "::ffff:10.0.0.5", "fe80::1%eth0"]
-GLOBAL = ["93.184.216.34", "2606:2800:220:1::1", "::ffff:93.184.216.34"]
+LOCAL += ["172.17.0.2", "169.254.3.4", "198.18.0.2", "240.1.2.3", "192.0.2.7", "2001:db8:1::2"]
+GLOBAL = ["93.184.216.34", "2606:2800:220:1::1", "::ffff:93.184.216.34", "172.32.0.1"]
+TRANSLATED = ["2002:5db8:d822::1", "64:ff9b::5db8:d822", "64:ff9b:1::5db8:d822", "2001:0:4136:e378:8000:63bf:a247:27dd"]
+"""The first global address, as it arrives through 6to4, NAT64 with either prefix, and Teredo."""
 FORWARDED = [
     {"X-Forwarded-For": "10.0.0.5"},
     {"X-Forwarded-For": ""},
@@ -44,9 +47,14 @@ def bearer(gateway, scope):
     return {"Authorization": f"Bearer {gateway.token(scope)}"}
 
 
-def test_only_an_address_that_is_not_global_needs_no_token(gateway):
+def test_only_a_local_address_needs_no_token(gateway):
     assert {status_for(gateway, address) for address in LOCAL} == {200}
     assert {status_for(gateway, address) for address in GLOBAL} == {401}
+
+
+@pytest.mark.parametrize("address", TRANSLATED)
+def test_translated_global_address_needs_a_token(gateway, address):
+    assert status_for(gateway, address) == 401
 
 
 def test_forwarded_request_needs_a_token(gateway):
