@@ -19,13 +19,6 @@ _MIN_PROCESS_BYTES: Final = 8_000_000
 """Python starts with more memory than this, so a smaller figure is in kilobytes."""
 
 
-def usable_cores() -> int:
-    """Return the number of cores on which this process may run."""
-    if hasattr(os, "sched_getaffinity"):
-        return len(os.sched_getaffinity(0))
-    return os.cpu_count() or 1
-
-
 def boot_clock() -> int:
     """Return the id of a clock that goes on while the machine sleeps. On macOS, the monotonic one does."""
     return getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)

@@ -5,6 +5,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from datetime import datetime, timedelta
 from functools import partial
 from http import HTTPStatus
+from itertools import batched
 from typing import Any, BinaryIO, Final
 from uuid import UUID
 
@@ -136,8 +137,7 @@ class LlamaParseProvider:
 
     def iter_jobs_by_id(self, job_ids: Sequence[str]) -> Iterator[ProviderJob]:
         missing = set(job_ids)
-        for start in range(0, len(job_ids), MAX_IDS_PER_LISTING):
-            batch = job_ids[start : start + MAX_IDS_PER_LISTING]
+        for batch in batched(job_ids, MAX_IDS_PER_LISTING, strict=False):
             for job in follow_pages(partial(self._list_by_id, batch)):
                 if job.id in missing:
                     missing.remove(job.id)

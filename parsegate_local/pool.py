@@ -27,7 +27,6 @@ from domain.errors import BadSetting, DocumentRefused, ParsegateError, RequestRe
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from domain.settings import SandboxMode, Settings, validate_settings
-from domain.system import usable_cores
 from parsegate_local.estimates.upper_bounds import estimate_unreadable
 from parsegate_local.file_types.text_kind import TEXT_HEAD_BYTES, is_mailbox
 from parsegate_local.process.child_handle import Child, ChildDied, Sandbox, resource_limit_error
@@ -106,7 +105,7 @@ class ParserPool:
         self._parse_s, self._count_s, self._stall_s, self._wait_s = parse_s, count_s, stall_s, wait_s
         self._max_children, self._permits = max_children, threading.BoundedSemaphore(max_children)
         self._parse_permits, self._last_parse_at = threading.BoundedSemaphore(max_children), time.monotonic()
-        self._cores = Cores(min(max_cores, max_children, usable_cores()))
+        self._cores = Cores(min(max_cores, max_children, os.process_cpu_count() or 1))
         self._lock = threading.Lock()
         self._idle: list[Child] = []
         self._children: set[Child] = set()

@@ -219,7 +219,7 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object
     has_chosen = getattr(options, "numprocesses", 0) is not None or hasattr(config, "workerinput")
     needs_one_process = options.usepdb or options.collectonly or hasattr(options, "mutation_report")
     if not (has_chosen or needs_one_process or _has_paths(config)):
-        cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+        cores = os.process_cpu_count() or 1
         # One process more than there are cores, because tests spend much of their time waiting.
         options.numprocesses = min(cores + 1, MAX_PROCESSES)
         # Each file stays in one process, in the order that tests/support/system/isolation.py chooses.

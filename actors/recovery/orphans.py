@@ -5,7 +5,7 @@ Orphans appear after a database restore, or when an attempt was wrongly taken as
 
 from collections.abc import Iterable
 from dataclasses import replace
-from itertools import islice
+from itertools import batched
 from typing import Final
 from uuid import UUID
 
@@ -45,8 +45,7 @@ _ADOPTION_ORDER: Final = (
 def select_orphans(provider_jobs: Iterable[ProviderJob]) -> list[ProviderJob]:
     """Return those of this installation's provider jobs that no attempt records, each once."""
     orphans: dict[str, ProviderJob] = {}
-    remaining = iter(provider_jobs)
-    while batch := list(islice(remaining, LOOKUP_BATCH)):
+    for batch in batched(provider_jobs, LOOKUP_BATCH, strict=False):
         known = attempts.by_ids([job.tags.attempt_id for job in batch if job.tags.attempt_id])
         for job in batch:
             attempt = known.get(job.tags.attempt_id) if job.tags.attempt_id else None

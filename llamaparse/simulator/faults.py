@@ -3,10 +3,9 @@
 import random
 from collections import Counter
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Final
 
-FAULTS: Final[Mapping[str, str]] = MappingProxyType(
+FAULTS: Final[Mapping[str, str]] = frozendict(
     {
         # any call under /api
         "reset": "any call: the connection is reset; the call has no effect",

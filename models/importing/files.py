@@ -7,12 +7,11 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from hashlib import file_digest
+from itertools import batched
 from pathlib import Path
 from threading import Event
 from typing import Final, NoReturn
 from uuid import uuid4
-
-from peewee import chunked
 
 from domain.config.missing_files import is_missing
 from domain.errors import NotFound, StoreUnavailable
@@ -97,7 +96,7 @@ def copy_files(plan: FilePlan, target: Store, advance: Callable[[int], None]) ->
 
     with ThreadPoolExecutor(THREADS) as pool:
         try:
-            for batch in chunked(plan.paths(), BATCH_FILES):
+            for batch in batched(plan.paths(), BATCH_FILES, strict=False):
                 for _ in pool.map(copy, batch):
                     advance(1)
         finally:

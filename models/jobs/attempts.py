@@ -2,10 +2,11 @@
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from itertools import batched
 from typing import Any, Final, TypedDict, Unpack
 from uuid import UUID
 
-from peewee import JOIN, chunked, fn
+from peewee import JOIN, fn
 
 from domain.errors import NotFound
 from domain.job.page_sets import PageSet
@@ -246,7 +247,7 @@ def by_ids(attempt_ids: Sequence[UUID]) -> dict[UUID, Attempt]:
     """Load attempts by id, omitting unknown ids."""
     found = dict[UUID, Attempt]()
     with reading():
-        for chunk in chunked(attempt_ids, _BATCH_SIZE):
+        for chunk in batched(attempt_ids, _BATCH_SIZE, strict=False):
             found |= {row.attempt_id: row for row in Attempt.select().where(Attempt.attempt_id.in_(chunk))}
     return found
 

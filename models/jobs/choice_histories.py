@@ -12,10 +12,11 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from itertools import batched
 from typing import Any, Final
 from uuid import UUID
 
-from peewee import EXCLUDED, Case, chunked
+from peewee import EXCLUDED, Case
 
 from domain.job.states import JobState
 from domain.reach import Reach
@@ -129,7 +130,7 @@ class Histories:
 def read_histories(hashes: Collection[str], urls: Sequence[str], reach: Reach) -> Histories:
     """A search for URLs scans the documents, and a deleted one has no URL."""
     histories = Histories(reach)
-    for some in chunked(set(hashes), IDS_PER_QUERY):
+    for some in batched(set(hashes), IDS_PER_QUERY, strict=False):
         histories.read(content_hash(), {sha256: sha256 for sha256 in some})
     if urls:
         histories.read(Document.source, {source_key(url): url for url in urls})
@@ -146,7 +147,7 @@ def record_choices(hashes: Collection[str], tenant: str, user_id: UUID, now: dat
     rows = [{"sha256": sha256, "tenant": tenant, "user_id": user_id, "chosen_at": now} for sha256 in sorted({*hashes})]
     key = [LocalChoice.sha256, LocalChoice.tenant, LocalChoice.user_id]
     with transaction():
-        for some in chunked(rows, IDS_PER_QUERY):
+        for some in batched(rows, IDS_PER_QUERY, strict=False):
             LocalChoice.insert_many(some).on_conflict(conflict_target=key, preserve=[LocalChoice.chosen_at]).execute()
         backdate_ends(hashes, tenant, now)
 
@@ -154,7 +155,7 @@ def record_choices(hashes: Collection[str], tenant: str, user_id: UUID, now: dat
 def backdate_ends(hashes: Collection[str], tenant: str, now: datetime) -> None:
     """Move the ends that a fast clock has dated in the future to just before a choice that is made now."""
     is_ahead = (LocalChoiceEnd.tenant == tenant) & (LocalChoiceEnd.ended_at > now)
-    for some in chunked(sorted(hashes), IDS_PER_QUERY):
+    for some in batched(sorted(hashes), IDS_PER_QUERY, strict=False):
         are_ahead = is_ahead & LocalChoiceEnd.sha256.in_(some)
         with reading():
             has_any = LocalChoiceEnd.select().where(are_ahead).exists()
@@ -170,7 +171,7 @@ def end_choices(hashes: Collection[str], user: Reach, ended_at: datetime) -> Non
     key = [LocalChoiceEnd.sha256, LocalChoiceEnd.tenant, LocalChoiceEnd.user_id, LocalChoiceEnd.is_private]
     is_later = EXCLUDED.ended_at > LocalChoiceEnd.ended_at
     with transaction():
-        for some in chunked(rows, IDS_PER_QUERY):
+        for some in batched(rows, IDS_PER_QUERY, strict=False):
             insert = LocalChoiceEnd.insert_many(some)
             insert.on_conflict(conflict_target=key, preserve=[LocalChoiceEnd.ended_at], where=is_later).execute()
 

@@ -2,10 +2,11 @@
 
 from collections.abc import Sequence
 from datetime import datetime
+from itertools import batched
 from typing import Any, Final
 from uuid import UUID
 
-from peewee import chunked, fn
+from peewee import fn
 
 from domain.job import events
 from domain.job.local_only import has_local_only_tag
@@ -99,7 +100,7 @@ def uploaded_documents(document_ids: Sequence[UUID]) -> set[UUID]:
     with reading():
         return {
             job.document_id
-            for some in chunked(document_ids, IDS_PER_QUERY)
+            for some in batched(document_ids, IDS_PER_QUERY, strict=False)
             for job in query.where(Job.document.in_(some))
         }
 

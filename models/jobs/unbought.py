@@ -5,10 +5,11 @@ Such a document was parsed locally, failed there or was cancelled, and may have 
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from itertools import batched
 from typing import Any, Final
 from uuid import UUID
 
-from peewee import SQL, chunked, fn
+from peewee import SQL, fn
 
 from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.local_switch import TAKEN_BY_LOCAL_MODE
@@ -50,7 +51,7 @@ def find_taken_jobs(latest: Sequence[Job]) -> dict[UUID, Job]:
     with reading():
         return {
             taken.document_id: taken
-            for some in chunked(latest, IDS_PER_QUERY)
+            for some in batched(latest, IDS_PER_QUERY, strict=False)
             for taken in query.where(Job.document.in_([job.document_id for job in some]))
         }
 

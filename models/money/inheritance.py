@@ -7,9 +7,8 @@ budget. So a first reservation can start from zero, and needs no exclusive lock.
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from itertools import batched
 from typing import Any, Final
-
-from peewee import chunked
 
 from domain.money.budgets import BudgetKey, BudgetScope, Period, Window, parse_budget_key, user_budget
 from models.db.database import is_postgres
@@ -75,7 +74,7 @@ def _add_missing(default_key: BudgetKey, window: Window, stored: Mapping[str, Bu
     keys = _budgets_with_spending(default_key, window)
     missing = sorted(key for key in keys if str(key) not in stored and default_for(key, stored) is not None)
     limits = {name: getattr(default, name) for name in _WINDOW_COLUMNS}
-    for chunk in chunked(missing, _NAMES_PER_STATEMENT):
+    for chunk in batched(missing, _NAMES_PER_STATEMENT, strict=False):
         Budget.insert_many([inherited_columns(str(key), default) for key in chunk]).execute()
         BudgetWindow.insert_many(
             [{"budget": str(key), "window_name": window.name, **limits} for key in chunk]
@@ -93,7 +92,7 @@ def _budgets_with_spending(default_key: BudgetKey, window: Window) -> set[Budget
 
 def _update(names: Sequence[str], window: Window, changes: Mapping[str, Any]) -> None:
     """Change budgets, and their current and later windows."""
-    for chunk in chunked(names, _NAMES_PER_STATEMENT):
+    for chunk in batched(names, _NAMES_PER_STATEMENT, strict=False):
         Budget.update(**changes).where(Budget.budget.in_(chunk)).execute()
     is_open = BudgetWindow.window_name >= window.name
     if is_postgres() and names:
@@ -102,7 +101,7 @@ def _update(names: Sequence[str], window: Window, changes: Mapping[str, Any]) ->
         windows = BudgetWindow.select(BudgetWindow.budget).where(is_open, is_inherited)
         list(windows.order_by(BudgetWindow.budget).for_update())
     window_changes = {name: changes[name] for name in _WINDOW_COLUMNS if name in changes}
-    for chunk in chunked(names, _NAMES_PER_STATEMENT):
+    for chunk in batched(names, _NAMES_PER_STATEMENT, strict=False):
         BudgetWindow.update(**window_changes, exhausted_at=None).where(
             BudgetWindow.budget.in_(chunk), is_open
         ).execute()

@@ -4,10 +4,9 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
+from itertools import batched
 from typing import Any, Final
 from uuid import UUID
-
-from peewee import chunked
 
 from domain.money.budgets import BudgetScope, Window, hour_starts
 from domain.reach import EVERYTHING, Reach
@@ -29,7 +28,7 @@ def spent_by_day(
     stored = {UUID(subject).hex if scope is BudgetScope.USER else subject: subject for subject in subjects}
     bounds = [*(day.starts_at for day in days), days[-1].ends_at]
     totals: dict[str, list[int]] = {}
-    for chunk in chunked(stored, _CHUNK_SIZE):
+    for chunk in batched(stored, _CHUNK_SIZE, strict=False):
         totals |= _sum_between(SettledSum.subject, bounds, *where, SettledSum.subject.in_(chunk))
     return {subject: totals.get(name, [0] * len(days)) for name, subject in stored.items()}
 

@@ -6,6 +6,7 @@ of those documents and compute them from the jobs, so they are exact however far
 
 import json
 from collections.abc import Collection
+from itertools import batched
 from typing import Any, Final
 from uuid import UUID
 
@@ -80,6 +81,6 @@ def note_documents_without_entries() -> None:
     has_usage = (Job.cost > 0) | Job.parsed_sha256.is_null(False)
     with reading():
         missing = list(Job.select(Job.document).where(has_usage, ~has_entries, ~has_changes).tuples())
-    for first in range(0, len(missing), BATCH):
+    for batch in batched(missing, BATCH, strict=False):
         with writing():
-            UsageChange.insert_many(missing[first : first + BATCH], [UsageChange.document_id]).execute()
+            UsageChange.insert_many(batch, [UsageChange.document_id]).execute()

@@ -11,9 +11,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
 from functools import cache
+from itertools import batched
 from typing import Any, Final, NamedTuple
 
-from peewee import SQL, chunked
+from peewee import SQL
 
 from domain.clock import format_utc
 from domain.money.prices import RateHistory
@@ -161,7 +162,7 @@ class _AmountColumns:
 
     def read(self, values: Sequence[int | None]) -> list[Amounts]:
         found = []
-        for rate, at_rate in zip(self._rates, chunked(values, len(_AMOUNTS)), strict=True):
+        for rate, at_rate in zip(self._rates, batched(values, len(_AMOUNTS), strict=True), strict=True):
             if any(at_rate):
                 billed, cached, routed, privacy_cost = (value or 0 for value in at_rate)
                 found.append(Amounts(billed, cached, routed, privacy_cost, rate))

@@ -2,10 +2,11 @@
 
 from collections.abc import Iterator
 from datetime import datetime
+from itertools import batched
 from typing import Any, Final
 from uuid import UUID
 
-from peewee import Case, Value, chunked
+from peewee import Case, Value
 
 from domain.reach import Reach
 from models.admin.audit_log import ChangeKind, record_change
@@ -79,6 +80,6 @@ def _batches_to_receiver(tenant: str, url: str, condition: Any) -> Iterator[list
     candidates = Delivery.select(Delivery.delivery_id, Delivery.target).where(
         condition, Delivery.tenant == tenant, may_be_receivers
     )
-    for rows in chunked(list(candidates), _IDS_PER_STATEMENT):
+    for rows in batched(list(candidates), _IDS_PER_STATEMENT, strict=False):
         urls = urls_of([row.target for row in rows])
         yield [row.delivery_id for row in rows if urls[row.target] == url]

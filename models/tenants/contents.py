@@ -3,10 +3,11 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import batched
 from typing import Any, Final
 from uuid import UUID
 
-from peewee import Tuple, chunked, fn
+from peewee import Tuple, fn
 
 from domain.errors import RequestRejected
 from domain.ids import NO_USER
@@ -143,7 +144,7 @@ class BudgetOwner:
         with reading():
             users = {*of_documents.scalars(), *tokens.select(Token.user_id).scalars()} - {None, NO_USER}
             users -= set(other_tokens.scalars())
-            for batch in chunked(list(users), BATCH):
+            for batch in batched(list(users), BATCH, strict=False):
                 users -= set(other_documents.where(Document.user_id.in_(batch)).distinct().scalars())
         return users
 

@@ -6,10 +6,9 @@ tombstones depend on them.
 
 import json
 from collections.abc import Iterator, Sequence
+from itertools import batched
 from typing import Final
 from uuid import UUID
-
-from peewee import chunked
 
 from domain.ids import DELETED_USER, NO_USER
 from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag
@@ -31,7 +30,7 @@ def delete_budgets(tenant: str) -> Iterator[None]:
 
     Cancel its jobs first, or those that wait for a budget are sent.
     """
-    for names in chunked([budget.budget for budget in find_budgets(tenant)], BUDGETS_PER_TRANSACTION):
+    for names in batched([budget.budget for budget in find_budgets(tenant)], BUDGETS_PER_TRANSACTION, strict=False):
         with transaction():
             lock_exclusively()
             for table in (LedgerEntry, BudgetWindow, Budget):

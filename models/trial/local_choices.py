@@ -1,10 +1,11 @@
 """Copies a trial's choices of local mode to the live data, so that going live uploads nothing that was kept local."""
 
 from collections.abc import Iterator
+from itertools import batched
 from operator import itemgetter
 from typing import Any
 
-from peewee import EXCLUDED, Database, DatabaseError, chunked
+from peewee import EXCLUDED, Database, DatabaseError
 
 from domain.errors import ParsegateError
 from domain.settings import Mode
@@ -27,7 +28,7 @@ def copy_local_choices(databases: Databases) -> None:
     oldest_first = sorted(_read_trial(databases, columns), key=itemgetter(-1))
     newest = {row[:-1]: row for row in oldest_first}
     is_later = EXCLUDED.chosen_at > LocalChoice.chosen_at
-    for rows in chunked(newest.values(), IDS_PER_QUERY):
+    for rows in batched(newest.values(), IDS_PER_QUERY, strict=False):
         insert = LocalChoice.insert_many(rows, columns)
         with transaction():
             insert.on_conflict(conflict_target=columns[:-1], preserve=columns[-1:], where=is_later).execute()

@@ -5,6 +5,7 @@ import math
 import re
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
+from itertools import batched
 from typing import Final
 from xml.etree.ElementTree import Element
 from xml.sax.saxutils import escape, quoteattr
@@ -96,8 +97,7 @@ class NumberFormats:
             if style in self._clocks and _is_moment(value):
                 shown[style, value] = _as_clock(float(value), self._clocks[style], self._fractions.get(style, 0))
         remaining = list(numbers - shown.keys())
-        for start in range(0, len(remaining), _BATCH):
-            batch = remaining[start : start + _BATCH]
+        for batch in batched(remaining, _BATCH, strict=False):
             for (style, value), text in zip(batch, self._convert(batch), strict=True):
                 # A format such as ";;;" hides the value, which is still content.
                 shown[style, value] = _as_date(text, self._dates.get(style, "")) or value
@@ -114,8 +114,7 @@ class NumberFormats:
     def _add_fractions(self, shown: dict[tuple[int, str], str], numbers: list[tuple[int, str]]) -> None:
         """Give dates the fraction of their second. anydoc rounds to whole seconds, so it converts only the day."""
         moments = [(style, value) for style, value in numbers if _is_moment(value) and float(value) >= 1]
-        for start in range(0, len(moments), _BATCH):
-            batch = moments[start : start + _BATCH]
+        for batch in batched(moments, _BATCH, strict=False):
             times = [_split_seconds(float(value), self._fractions[style]) for style, value in batch]
             days = [(style, str(seconds // _DAY_S)) for (style, _), (seconds, _) in zip(batch, times, strict=True)]
             for number, (seconds, fraction), day in zip(batch, times, self._convert(days), strict=True):
@@ -145,7 +144,7 @@ class NumberFormats:
                     "Its cells show the stored number, which may stand for a date or lack its unit.",
                 )
 
-    def _convert(self, numbers: list[tuple[int, str]]) -> list[str]:
+    def _convert(self, numbers: Sequence[tuple[int, str]]) -> list[str]:
         """Have anydoc read the numbers as one column, between two cells that keep it from trimming empty ones."""
         edge = (self._missing_style, "0")
         cells = [edge, *numbers, edge]

@@ -8,7 +8,7 @@ Spaces around a quoted cell are not part of it.
 import re
 from collections import Counter
 from collections.abc import Iterator
-from itertools import chain, islice
+from itertools import batched, chain, islice
 from typing import Final
 
 from domain.job.documents import ParsedPage
@@ -68,8 +68,7 @@ def _table(rows: Iterator[Row]) -> tuple[str, str] | None:
     width = len(first)
     markdown: list[str] = []
     plain: list[str] = []
-    rows = chain([first], rows)
-    while batch := list(islice(rows, _BATCH_ROWS)):
+    for batch in batched(chain([first], rows), _BATCH_ROWS, strict=False):
         if max(map(len, chain.from_iterable(batch))) > MAX_CELL_CHARACTERS:
             return None
         width = max(width, *map(len, batch))

@@ -1,7 +1,7 @@
 """Normalize extracted text and render tables as plain text, without adding content."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 _REPLACEMENTS: Final = str.maketrans(
@@ -47,6 +47,6 @@ def text_blocks(text: str, *, before: str) -> Iterator[str]:
     yield text[start:]
 
 
-def plain_table(rows: list[list[str]]) -> str:
+def plain_table(rows: Sequence[list[str]]) -> str:
     """Render rows as tab-separated lines."""
     return "\n".join("\t".join(" ".join(cell.split()) for cell in row) for row in rows)

@@ -68,7 +68,9 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--seeds", type=int, default=1000, metavar="N", help="how many histories (1000)")
     parser.add_argument("--first", type=int, default=0, metavar="SEED", help="the first one's seed (0)")
     parser.add_argument("--try-first", type=int, metavar="SEED", help="one more, before all others")
-    parser.add_argument("--processes", type=int, default=os.cpu_count() or 1, metavar="N", help="one for each core")
+    parser.add_argument(
+        "--processes", type=int, default=os.process_cpu_count() or 1, metavar="N", help="one for each core"
+    )
     parser.add_argument("--most-broken", type=int, default=5, metavar="N", help="stop after so many (5)")
     parser.add_argument("--brief", action="store_true", help="only one line for a history that is broken")
     parser.add_argument("--replay", type=int, metavar="SEED", help="print this history, step by step")

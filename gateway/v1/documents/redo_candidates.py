@@ -4,6 +4,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from itertools import batched
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 
@@ -74,8 +75,8 @@ def _find_restrictions(jobs: Sequence[Job], selection: RedoSelection) -> list[Re
 async def map_concurrently[T](read: Callable[[Job], Awaitable[T]], jobs: Sequence[Job]) -> list[T]:
     """Call `read` for `FILES_AT_ONCE` jobs at a time, and return the results in order."""
     results: list[T] = []
-    for first in range(0, len(jobs), FILES_AT_ONCE):
-        results += await asyncio.gather(*map(read, jobs[first : first + FILES_AT_ONCE]))
+    for batch in batched(jobs, FILES_AT_ONCE, strict=False):
+        results += await asyncio.gather(*map(read, batch))
     return results
 
 

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import chain
+from itertools import batched, chain
 from typing import Final, Literal
 
 CHARS_PER_PAGE: Final = 3000
@@ -103,7 +103,7 @@ def _split_rows(rows: Rows, max_rows: int | None) -> list[Rows]:
         return [rows]
     header, *body = rows
     step = max(1, max_rows - 1)
-    return [[header, *body[start : start + step]] for start in range(0, len(body), step)]
+    return [[header, *batch] for batch in batched(body, step, strict=False)]
 
 
 def table_blocks(rows: Sequence[Sequence[str]]) -> Iterator[Block]:

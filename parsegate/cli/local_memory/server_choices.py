@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime
+from itertools import batched
 from typing import Any, Final
 
 from domain.errors import BadSetting
@@ -114,8 +115,8 @@ def post_in_batches(
     client: Client, path: str, name: str, values: Sequence[str], **fields: str | None
 ) -> Iterator[dict[str, Any]]:
     """Send the `values` in a field called `name`, in as many requests as the server needs, and yield the responses."""
-    for start in range(0, len(values), MAX_LOOKUP_VALUES):
-        yield call(client, "POST", path, json={name: values[start : start + MAX_LOOKUP_VALUES], **fields})
+    for batch in batched(values, MAX_LOOKUP_VALUES, strict=False):
+        yield call(client, "POST", path, json={name: batch, **fields})
 
 
 def _nanoseconds(text: str) -> int:

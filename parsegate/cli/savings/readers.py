@@ -2,6 +2,7 @@
 
 import itertools
 import math
+import os
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
@@ -12,7 +13,6 @@ import click
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 
-from domain.system import usable_cores
 from parsegate_local.pool import ParserPool
 
 MAX_READERS: Final = 4
@@ -35,7 +35,7 @@ class Readers:
 
     def __init__(self, *, logs_progress: bool = True, encoding: str | None = None) -> None:
         self.encoding = encoding
-        self._count = min(usable_cores(), MAX_READERS)
+        self._count = min(os.process_cpu_count() or 1, MAX_READERS)
         self._threads = ThreadPoolExecutor(self._count)
         self._logs_progress = logs_progress
         self._deadline = math.inf

@@ -103,7 +103,7 @@ def _count_placed_texts(root: Element) -> int:
     """Count the text boxes and frames. Paragraphs with the same place share a frame, and a drop cap is in its line."""
     boxes = [box for box in _outside_fallbacks(root, "txbxContent") if descendants(box, "t")]
     frames = (frame for frame in _outside_fallbacks(root, "framePr") if attribute(frame, "dropCap", "none") == "none")
-    places = {frozenset(frame.items()) for frame in frames}
+    places = {frozendict(frame.attrib) for frame in frames}
     return len(boxes) + len(places)
 
 

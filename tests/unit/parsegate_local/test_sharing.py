@@ -28,7 +28,7 @@ def long_pdf():
 @pytest.fixture
 def pool(monkeypatch):
     """A pool on two cores whose lead child waits until the helper has a batch. `pool.helped` lists those batches."""
-    monkeypatch.setattr(os, "sched_getaffinity", lambda pid: {0, 1})
+    monkeypatch.setattr(os, "process_cpu_count", lambda: 2)
     answer_lead, answer_helper = SharedDocument.answer_lead, SharedDocument.answer_helper
 
     def wait_for_helper(shared, question, on_wait):

@@ -5,10 +5,9 @@ from contextlib import closing
 from dataclasses import asdict, dataclass, replace
 from datetime import timedelta
 from functools import cached_property
+from itertools import batched
 from typing import Final
 from uuid import UUID
-
-from peewee import chunked
 
 from domain.config.sources import TOKEN_FILE
 from domain.errors import ParsegateError
@@ -68,9 +67,9 @@ class OwnServer(Host):
         if self.settings.retention_days is None:
             return False
         needed = {UUID(document_id) for document_id in self.document_ids(keys)}
-        for hashes in chunked(contents, IDS_PER_QUERY):
+        for hashes in batched(contents, IDS_PER_QUERY, strict=False):
             needed.update(job.document_id for job in find_by_content(hashes, self.bearer.reach))
-        for some in chunked(job_ids, IDS_PER_QUERY):
+        for some in batched(job_ids, IDS_PER_QUERY, strict=False):
             with reading():
                 needed.update(row.document_id for row in Job.select().where(Job.job_id.in_(some)))
         self.running.spared_documents.update(needed)
@@ -142,7 +141,7 @@ class OwnServer(Host):
         """Count the pages that no worker has counted yet, and keep one of the jobs that need the same pages."""
         by_id = {job.job_id: job for job in jobs}
         distinct: dict[object, Job] = {}
-        for job_ids in chunked(by_id, IDS_PER_QUERY):
+        for job_ids in batched(by_id, IDS_PER_QUERY, strict=False):
             with reading():
                 rows = list(Job.select(Job, Document).join(Document).where(Job.job_id.in_(job_ids)))
             distinct |= {self._work_of(row): row for row in rows}
