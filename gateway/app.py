@@ -1,7 +1,7 @@
 """The ASGI application: its middleware and routes."""
 
 from collections.abc import Awaitable, Callable
-from functools import cache
+from functools import cache, partial
 from typing import Any
 
 import falcon.asgi
@@ -11,10 +11,10 @@ from gateway.dashboard.session import Sessions
 from gateway.dependencies import Dependencies
 from gateway.http.auth import Authentication
 from gateway.http.connection import RECEIVE
+from gateway.http.form_parts import MAX_FORM_OVERHEAD_BYTES
 from gateway.http.middleware import RequestLog
 from gateway.http.problems import add_error_handlers
 from gateway.http.responses import JSON_HANDLER
-from gateway.http.uploads import MAX_FORM_OVERHEAD_BYTES
 from gateway.http.urls import PublicAddress
 from gateway.llamacloud.other_products import API_PATH, refuse_other_product
 from gateway.resource import Resource
@@ -59,24 +59,37 @@ def _with_empty_first_chunk(receive: Receive) -> Receive:
 
 
 class LazyRouter(falcon.routing.CompiledRouter):
-    """Calls `add_all` the first time that it has no route for a path."""
+    """Adds each deferred route at its first request, and calls `add_all` at the first request for any other path."""
 
     def __init__(self, add_all: Callable[[], None]) -> None:
         super().__init__()
-        self._add_all = cache(add_all)
+        self._add_all = add_all
+        self._has_all = False
+        self._deferred = falcon.routing.CompiledRouter()
+
+    def defer(self, template: str, add: Callable[[], None]) -> None:
+        self._deferred.add_route(template, cache(add))
 
     def find(self, uri: str, req: falcon.Request | None = None) -> Any:
-        if (found := super().find(uri, req)) is not None:
-            return found
-        self._add_all()
+        if not self._has_all:
+            self._add_route_for(uri)
         return super().find(uri, req)
+
+    def _add_route_for(self, uri: str) -> None:
+        found: Any = self._deferred.find(uri)
+        if found is None:
+            self._add_all()
+            self._has_all = True
+        else:
+            add, *_ = found
+            add()
 
 
 def create_app(dependencies: Dependencies, *, is_lazy: bool = False) -> Asgi:
     """Build the application. It opens no connections and has no ASGI lifespan: serve it with ``lifespan="off"``.
 
     Args:
-        is_lazy: load only the `command_routes` until another is requested, for a server that lasts for one command.
+        is_lazy: build routes only when they are requested, for a server that lasts for one command.
 
     Raises:
         BadSetting: an entry of `PARSEGATE_PRIVATE_HOSTS` is malformed.
@@ -92,21 +105,22 @@ def create_app(dependencies: Dependencies, *, is_lazy: bool = False) -> Asgi:
         ),
     ]
 
-    def add_routes(table: dict[str, Resource]) -> None:
-        for template, resource in table.items():
-            app.add_route(template, resource)
+    def add_route(template: str, build: Callable[[], Resource]) -> None:
+        app.add_route(template, build())
 
     def add_all_routes() -> None:
-        add_routes(routes(dependencies))
+        for template, resource in routes(dependencies).items():
+            app.add_route(template, resource)
 
     router = LazyRouter(add_all_routes) if is_lazy else falcon.routing.CompiledRouter()
     app: falcon.asgi.App[Any, Any] = falcon.asgi.App(middleware=middleware, router=router)
     app.req_options.strip_url_path_trailing_slash = True
     app.resp_options.media_handlers[falcon.MEDIA_JSON] = JSON_HANDLER
     add_error_handlers(app, lambda job_id: dependencies.enqueue("refetch_result", job_id=job_id))
-    if is_lazy:
-        counting = PageCounter(dependencies.pool, settings.max_file_bytes, dependencies.parsers)
-        add_routes(command_routes(dependencies, counting))
+    if isinstance(router, LazyRouter):
+        counting = cache(lambda: PageCounter(dependencies.pool, settings.max_file_bytes, dependencies.parsers))
+        for template, build in command_routes(dependencies, counting).items():
+            router.defer(template, partial(add_route, template, build))
     else:
         add_all_routes()
     app.add_sink(refuse_other_product, API_PATH)

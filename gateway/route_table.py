@@ -52,7 +52,7 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/api/v1/webhooks/llamaparse": webhook_003,
         "/webhook/llamaparse/{job_id}": webhook_003,
         "/v1/webhooks/rejected": RejectedWebhooks(dependencies, rejections),
-        **command_routes(dependencies, counting),
+        **{template: build() for template, build in command_routes(dependencies, lambda: counting).items()},
         "/v1/deletions": Deletions(dependencies),
         "/v1/deliveries": Deliveries(dependencies),
         "/v1/deliveries/redeliver": BacklogRedelivery(dependencies),

@@ -7,6 +7,7 @@ bill would break the budget.
 """
 
 from collections.abc import Collection, Mapping
+from functools import cache
 from typing import Annotated, Any, Final, Literal, get_args
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError, WithJsonSchema
@@ -262,9 +263,14 @@ def _inlined(schema: Any, definitions: Mapping[str, Any]) -> Any:
     return {name: _inlined(value, definitions) for name, value in schema.items() if name not in dropped}
 
 
-_SCHEMA: Final = _Options.model_json_schema()
-OPTIONS_SCHEMA: Final[dict[str, Any]] = _inlined(_SCHEMA, _SCHEMA["$defs"])
-"""What `check_options` accepts, as far as JSON Schema can express it."""
+@cache
+def options_schema() -> dict[str, Any]:
+    """Return what `check_options` accepts, as far as JSON Schema can express it."""
+    schema = _Options.model_json_schema()
+    inlined: dict[str, Any] = _inlined(schema, schema["$defs"])
+    return inlined
+
+
 ALLOWED_OPTIONS: Final = frozenset(_Options.model_fields)
 
 

@@ -18,7 +18,7 @@ from domain.ids import CallerId, external_id, internal_id, private_id
 from domain.job.local_choice import LocalFlags
 from domain.job.local_only import with_intended_local_only_tag
 from domain.job.metadata import Metadata
-from domain.job.options import OPTIONS_SCHEMA
+from domain.job.options import options_schema
 from domain.money.pricing import DEFAULT_TIER, TIERS
 from domain.settings import Mode, Routing, Settings
 from domain.spelling import spelled_as
@@ -100,7 +100,7 @@ class Submission(BaseModel):
             would cut, or plain text or an unknown type under a name that is not a document's. The commands set it.
     """
 
-    model_config = ConfigDict(extra="forbid", frozen=True, str_strip_whitespace=False)
+    model_config = ConfigDict(extra="forbid", frozen=True, str_strip_whitespace=False, defer_build=True)
 
     document_id: CallerId
     user_id: CallerId = NO_USER
@@ -108,7 +108,7 @@ class Submission(BaseModel):
     filename: ShortText | None = None
     tier: Annotated[ShortText, spelled_as(TIERS)] = Field(default=DEFAULT_TIER, json_schema_extra={"enum": list(TIERS)})
     options: Annotated[dict[str, Any], AfterValidator(_check_options_size)] = Field(
-        default_factory=dict, json_schema_extra=OPTIONS_SCHEMA
+        default_factory=dict, json_schema_extra=lambda schema: schema.update(options_schema())
     )
     tenant: ShortText = DEFAULT_TENANT
     # Stop at the first invalid tag: a message can hold half a million, and each would get its own error.

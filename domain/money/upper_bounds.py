@@ -5,7 +5,7 @@ from enum import StrEnum
 from typing import Any, Final
 
 from domain.job.coverage import is_spreadsheet
-from domain.job.options import OPTIONS_SCHEMA
+from domain.job.options import options_schema
 from domain.job.page_ranges import requested_pages
 from domain.job.page_sets import PageSet
 from domain.job.rows import JobRow
@@ -61,7 +61,7 @@ def why_job_may_cost_more(job: JobRow, quoted_pages: int, needed: PageSet) -> Ma
 
 def has_unknown_options(options: Mapping[str, Any]) -> bool:
     """Whether the options have a field that is passed to the provider without being priced."""
-    return _has_unknown_field(options, OPTIONS_SCHEMA)
+    return _has_unknown_field(options, options_schema())
 
 
 def _has_unknown_field(value: Any, schema: Mapping[str, Any]) -> bool:

@@ -51,7 +51,7 @@ class MessageRefused(RequestRejected):
 class JobMessage(BaseModel):
     """Asks an actor to process one job."""
 
-    model_config = ConfigDict(extra="forbid", frozen=True)
+    model_config = ConfigDict(extra="forbid", frozen=True, defer_build=True)
 
     job_id: UUID
 
@@ -59,7 +59,7 @@ class JobMessage(BaseModel):
 class QueueMessage(BaseModel):
     """Asks an actor to process everything that is due."""
 
-    model_config = ConfigDict(extra="forbid", frozen=True)
+    model_config = ConfigDict(extra="forbid", frozen=True, defer_build=True)
 
 
 MAX_EVENT_FIELD_CHARS: Final = 200
@@ -102,7 +102,7 @@ class Event003Message(JobMessage):
 class DeliveryMessage(BaseModel):
     """Asks an actor to send a callback delivery that is due."""
 
-    model_config = ConfigDict(extra="forbid", frozen=True)
+    model_config = ConfigDict(extra="forbid", frozen=True, defer_build=True)
 
     delivery_id: UUID
 
@@ -110,7 +110,7 @@ class DeliveryMessage(BaseModel):
 class DocumentMessage(BaseModel):
     """Asks an actor to process one document."""
 
-    model_config = ConfigDict(extra="forbid", frozen=True)
+    model_config = ConfigDict(extra="forbid", frozen=True, defer_build=True)
 
     document_id: UUID
 

@@ -22,6 +22,8 @@ from domain.wire.charsets import stated_charset
 from gateway.http.bodies import parse_json
 
 MAX_FIELD_BYTES: Final = 64 * 1024
+MAX_PARTS: Final = 64
+MAX_FORM_OVERHEAD_BYTES: Final = MAX_PARTS * MAX_FIELD_BYTES
 _END_OF_HEADERS: Final = b"\r\n\r\n"
 _IDENTITY_ENCODING: Final = re.compile(rb"(?im)^content-transfer-encoding:[ \t]*(?:7bit|8bit|binary)[ \t]*(?:\r\n|\Z)")
 _PLAIN_NAME: Final = re.compile(rb'(?i)(;[ \t]*filename=")((?:[^"\\\r\n]|\\.)*+)"')

@@ -69,8 +69,6 @@ class OcrProblem(TypedDict):
     correlation_id: IdText
 
 
-FIELD_NAMES: Final = frozenset({*Submission.model_fields, "documents", "pages"})
-"""Field names, which keep their case at the start of a detail."""
 RETRY_AFTER_S: Final = 5
 
 STATUS_BY_REASON: Final[Mapping[str, int]] = {"file_too_large": 413, "storage_quota_exceeded": 413}
@@ -145,7 +143,7 @@ def status_of(error: ParsegateError) -> int:
 def capitalize_detail(detail: str) -> str:
     """Capitalize a detail, unless it starts with a field name."""
     first = detail.split(" ", 1)[0]
-    is_name = not first.isalpha() or first in FIELD_NAMES
+    is_name = not first.isalpha() or first in {*Submission.model_fields, "documents", "pages"}
     return detail if is_name else detail[:1].upper() + detail[1:]
 
 

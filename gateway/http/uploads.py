@@ -18,7 +18,7 @@ from domain.job.submission import Submission, describe_size_limit, pending_path,
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import declared_length, in_chunks
 from gateway.http.bulkhead import Bulkhead
-from gateway.http.form_parts import MAX_FIELD_BYTES
+from gateway.http.form_parts import MAX_FORM_OVERHEAD_BYTES, MAX_PARTS
 from gateway.http.forms import Fields, file_missing, read_form
 from gateway.http.middleware import recheck_token
 from gateway.http.problems import Problem
@@ -31,8 +31,6 @@ from models.storage.store import STAGING, Store, Writer
 from models.storage.usage import has_room
 from models.tables import Job
 
-MAX_PARTS: Final = 64
-MAX_FORM_OVERHEAD_BYTES: Final = MAX_PARTS * MAX_FIELD_BYTES
 MAX_CONCURRENT: Final = 512
 MAX_PER_TOKEN: Final = 256
 """Concurrent uploads per route."""

@@ -13,7 +13,7 @@ from pydantic import ConfigDict, Field
 
 from domain.errors import RequestRejected
 from domain.job.duplicates import suits_routing
-from domain.job.options import OPTIONS_SCHEMA
+from domain.job.options import options_schema
 from domain.job.states import JobState
 from domain.job.submission import Submission
 from domain.money.pricing import TIERS
@@ -54,7 +54,7 @@ DEFAULT_FILENAME: Final = "document"
 def _add_option_properties(schema: dict[str, Any]) -> None:
     """Add the parse options as top-level properties."""
     properties = schema["properties"]
-    properties |= {name: option for name, option in OPTIONS_SCHEMA["properties"].items() if name not in properties}
+    properties |= {name: option for name, option in options_schema()["properties"].items() if name not in properties}
 
 
 class _CreateRequestBase(TypedDict):

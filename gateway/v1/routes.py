@@ -1,5 +1,7 @@
 """The routes that the commands call most. A command's own server loads the others only when one is requested."""
 
+from collections.abc import Callable
+
 from gateway.dependencies import Dependencies
 from gateway.resource import Resource
 from gateway.v1.admin.operations import Healthz, ModeResource, Readyz
@@ -25,37 +27,40 @@ from gateway.v1.results.artifacts import ArtifactContent, Artifacts
 from gateway.v1.results.resource import Result
 
 
-def command_routes(dependencies: Dependencies, counting: PageCounter) -> dict[str, Resource]:
+def command_routes(
+    dependencies: Dependencies, counting: Callable[[], PageCounter]
+) -> dict[str, Callable[[], Resource]]:
+    """Map each route template to a function that builds its resource. `counting` returns their shared counter."""
     return {
-        "/v1/documents": Documents(dependencies),
-        "/v1/documents/running": RunningJobs(dependencies),
-        "/v1/documents/{job_id:uuid}": DocumentJob(dependencies),
-        "/v1/sent": SentFiles(dependencies),
-        "/v1/local-choices": LocalChoices(dependencies),
-        "/v1/local-choices/end": EndLocalChoices(dependencies),
-        "/v1/local-only": LocalOnly(dependencies),
-        "/v1/local-only/search": LocalOnlySearch(dependencies),
-        "/v1/documents/{job_id:uuid}/result": Result(dependencies),
-        "/v1/documents/{job_id:uuid}/artifacts": Artifacts(dependencies),
-        "/v1/documents/{job_id:uuid}/artifacts/{name}": ArtifactContent(dependencies),
-        "/v1/documents/{job_id:uuid}/erasure": JobErasure(dependencies),
-        "/v1/documents/{job_id:uuid}/events": JobEvents(dependencies),
-        "/v1/documents/{job_id:uuid}/cancel": JobCancel(dependencies),
-        "/v1/documents/{job_id:uuid}/cancel-unsent": JobCancelUnsent(dependencies),
-        "/v1/documents/{job_id:uuid}/claims/{claim}": JobClaim(dependencies),
-        "/v1/documents/{job_id:uuid}/retry": JobRetry(dependencies),
-        "/v1/batches": Batches(dependencies),
-        "/v1/batches/{batch_id:uuid}": BatchItem(dependencies),
-        "/v1/batches/{batch_id:uuid}/cancel": BatchCancel(dependencies),
-        "/v1/redo": Redo(dependencies),
-        "/v1/storage": StorageResource(dependencies),
-        "/v1/documents/{job_id:uuid}/quote-retry": RetryQuotes(dependencies, counting),
-        "/v1/quote": Quotes(dependencies, counting),
-        "/v1/budget": BudgetResource(dependencies),
-        "/v1/usage": UsageResource(dependencies),
-        "/v1/drifts": Drifts(dependencies),
-        "/v1/drifts/{drift_id:int(min=1,max=9223372036854775807)}/explain": DriftExplanation(dependencies),
-        "/v1/mode": ModeResource(dependencies),
-        "/healthz": Healthz(dependencies),
-        "/readyz": Readyz(dependencies),
+        "/v1/documents": lambda: Documents(dependencies),
+        "/v1/documents/running": lambda: RunningJobs(dependencies),
+        "/v1/documents/{job_id:uuid}": lambda: DocumentJob(dependencies),
+        "/v1/sent": lambda: SentFiles(dependencies),
+        "/v1/local-choices": lambda: LocalChoices(dependencies),
+        "/v1/local-choices/end": lambda: EndLocalChoices(dependencies),
+        "/v1/local-only": lambda: LocalOnly(dependencies),
+        "/v1/local-only/search": lambda: LocalOnlySearch(dependencies),
+        "/v1/documents/{job_id:uuid}/result": lambda: Result(dependencies),
+        "/v1/documents/{job_id:uuid}/artifacts": lambda: Artifacts(dependencies),
+        "/v1/documents/{job_id:uuid}/artifacts/{name}": lambda: ArtifactContent(dependencies),
+        "/v1/documents/{job_id:uuid}/erasure": lambda: JobErasure(dependencies),
+        "/v1/documents/{job_id:uuid}/events": lambda: JobEvents(dependencies),
+        "/v1/documents/{job_id:uuid}/cancel": lambda: JobCancel(dependencies),
+        "/v1/documents/{job_id:uuid}/cancel-unsent": lambda: JobCancelUnsent(dependencies),
+        "/v1/documents/{job_id:uuid}/claims/{claim}": lambda: JobClaim(dependencies),
+        "/v1/documents/{job_id:uuid}/retry": lambda: JobRetry(dependencies),
+        "/v1/batches": lambda: Batches(dependencies),
+        "/v1/batches/{batch_id:uuid}": lambda: BatchItem(dependencies),
+        "/v1/batches/{batch_id:uuid}/cancel": lambda: BatchCancel(dependencies),
+        "/v1/redo": lambda: Redo(dependencies),
+        "/v1/storage": lambda: StorageResource(dependencies),
+        "/v1/documents/{job_id:uuid}/quote-retry": lambda: RetryQuotes(dependencies, counting()),
+        "/v1/quote": lambda: Quotes(dependencies, counting()),
+        "/v1/budget": lambda: BudgetResource(dependencies),
+        "/v1/usage": lambda: UsageResource(dependencies),
+        "/v1/drifts": lambda: Drifts(dependencies),
+        "/v1/drifts/{drift_id:int(min=1,max=9223372036854775807)}/explain": lambda: DriftExplanation(dependencies),
+        "/v1/mode": lambda: ModeResource(dependencies),
+        "/healthz": lambda: Healthz(dependencies),
+        "/readyz": lambda: Readyz(dependencies),
     }

@@ -64,7 +64,7 @@ class Readiness(ResponseModel):
 class ModeChange(BaseModel):
     """The mode to switch to."""
 
-    model_config = ConfigDict(extra="forbid")
+    model_config = ConfigDict(extra="forbid", defer_build=True)
 
     mode: Annotated[Mode, spelled_as(Mode)]
 

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from uuid import UUID
 
 import falcon.asgi
-from pydantic import BaseModel, Field
+from pydantic import BaseModel, ConfigDict, Field
 
 from domain.errors import RequestRejected
 from domain.job.callers import Caller, caller_of
@@ -48,6 +48,8 @@ ONLY_THE_TIER: Final = (
 
 class RetryRequest(BaseModel):
     """How to parse the new job. By default, its tier is that of the document's latest job."""
+
+    model_config = ConfigDict(defer_build=True)
 
     tier: str | None = Field(None, json_schema_extra={"enum": [*TIERS, None]})
     upload_local: bool = Field(

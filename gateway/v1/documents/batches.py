@@ -70,7 +70,7 @@ _Documents = Annotated[list[JsonSubmission | SourceUrl], Field(min_length=1, max
 JsonBatch: Final[type[BaseModel]] = create_model(
     "JsonBatch",
     __doc__="Documents to parse, each a URL or a request object. The other fields are defaults for every document.",
-    __config__=ConfigDict(extra="forbid"),
+    __config__=ConfigDict(extra="forbid", defer_build=True),
     documents=(_Documents, ...),
     batch_id=(UUID | None, None),
     **{name: kind for name, kind in json_fields().items() if name in SHARED_FIELDS | {"callback_url"}},

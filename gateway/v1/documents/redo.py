@@ -67,7 +67,7 @@ SELECTING_FIELDS: Final = frozenset(
 class RedoRequest(BaseModel):
     """A request to re-parse fallback results with LlamaParse or, with `dry_run`, only to price that."""
 
-    model_config = ConfigDict(extra="forbid")
+    model_config = ConfigDict(extra="forbid", defer_build=True)
 
     provenance: Literal["mock"]
     dry_run: StrictBool = False

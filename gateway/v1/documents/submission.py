@@ -90,14 +90,14 @@ def _without_none(kind: Any) -> Any:
 JsonSubmission: Final[type[BaseModel]] = create_model(
     "JsonOrder",
     __doc__="A request to parse the document at a URL.",
-    __config__=ConfigDict(extra="forbid"),
+    __config__=ConfigDict(extra="forbid", defer_build=True),
     source_url=(SourceUrl, ...),
     **json_fields(),
 )
 FormSubmission: Final[type[BaseModel]] = create_model(
     "FormOrder",
     __doc__="A request to parse an uploaded file.",
-    __config__=ConfigDict(extra="forbid"),
+    __config__=ConfigDict(extra="forbid", defer_build=True),
     file=(FILE, ...),
     **form_fields(),
 )

@@ -70,7 +70,7 @@ Pages = Annotated[int, Field(ge=1, le=MAX_PAGES, strict=True)]
 class CountedDocument(BaseModel):
     """A document whose page count the caller provides."""
 
-    model_config = ConfigDict(extra="forbid")
+    model_config = ConfigDict(extra="forbid", defer_build=True)
 
     pages: Pages
     filename: str | None = None
@@ -93,14 +93,14 @@ class CountedDocument(BaseModel):
 CountedPages: Final[type[BaseModel]] = create_model(
     "CountedPages",
     __doc__="The page count of one document, and the parse options to price.",
-    __config__=ConfigDict(extra="forbid"),
+    __config__=ConfigDict(extra="forbid", defer_build=True),
     pages=(Pages, ...),
     **json_fields(),
 )
 CountedDocuments: Final[type[BaseModel]] = create_model(
     "CountedDocuments",
     __doc__="The page counts of several documents, and the parse options to price.",
-    __config__=ConfigDict(extra="forbid"),
+    __config__=ConfigDict(extra="forbid", defer_build=True),
     documents=(Annotated[list[CountedDocument], Field(min_length=1, max_length=MAX_DOCUMENTS)], ...),
     **json_fields(),
 )
@@ -109,7 +109,7 @@ CountedBody: Final = TypeAliasType("CountedBody", CountedPages | CountedDocument
 FormFiles: Final[type[BaseModel]] = create_model(
     "FormFiles",
     __doc__="Files whose pages Parsegate counts, and the parse options to price. The files are not stored.",
-    __config__=ConfigDict(extra="forbid"),
+    __config__=ConfigDict(extra="forbid", defer_build=True),
     # Not a list, because a generated Go client with a list of files does not compile.
     file=(FILE, Field(description=f"Repeat it for up to {MAX_FILES} files.")),
     **form_fields(),

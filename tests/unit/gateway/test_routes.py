@@ -114,3 +114,16 @@ def test_a_lazy_server_answers_as_any_other(dependencies, path):
     lazy, eager = (client.simulate_get(path).status_code for client in clients)
     assert lazy == eager
     assert (lazy == 404) == (path == "/nothing")
+
+
+def test_a_lazy_server_builds_only_the_requested_route_and_only_once(dependencies, monkeypatch):
+    built, build = [], Resource.__init__
+
+    def record(resource, *arguments):
+        built.append(type(resource).__name__)
+        build(resource, *arguments)
+
+    monkeypatch.setattr(Resource, "__init__", record)
+    client = TestClient(create_app(dependencies, is_lazy=True))
+    assert [client.simulate_get("/healthz").status_code for _ in range(2)] == [200, 200]
+    assert built == ["Healthz"]

@@ -7,7 +7,7 @@ import pytest
 from llama_cloud.types import ParsingLanguages, parsing_create_params
 
 from domain.errors import RequestRejected
-from domain.job.options import LANGUAGES, OPTIONS_SCHEMA, UNPRICED, check_options
+from domain.job.options import LANGUAGES, UNPRICED, check_options, options_schema
 from domain.money.prices import LATEST_PRICES, parse_prices, prices_at
 from domain.money.pricing import has_mixed_prices, pricing_terms
 from tests.support.pricing import price
@@ -131,7 +131,7 @@ def test_a_job_accepted_under_older_rules_still_has_a_price() -> None:
 
 
 def test_every_processing_option_and_language_of_the_sdk_is_known() -> None:
-    processing = OPTIONS_SCHEMA["properties"]["processing_options"]["anyOf"][0]["properties"]
+    processing = options_schema()["properties"]["processing_options"]["anyOf"][0]["properties"]
     rule = processing["auto_mode_configuration"]["anyOf"][0]["items"]["properties"]["parsing_conf"]["properties"]
     sdk = parsing_create_params
     assert set(sdk.ProcessingOptions.__annotations__) <= {*processing, *UNPRICED}
@@ -140,5 +140,5 @@ def test_every_processing_option_and_language_of_the_sdk_is_known() -> None:
 
 
 def test_every_output_option_of_the_sdk_is_known() -> None:
-    outputs = OPTIONS_SCHEMA["properties"]["output_options"]["anyOf"][0]["properties"]
+    outputs = options_schema()["properties"]["output_options"]["anyOf"][0]["properties"]
     assert set(parsing_create_params.OutputOptions.__annotations__) == set(outputs)
