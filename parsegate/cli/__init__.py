@@ -18,7 +18,7 @@ from click.shell_completion import CompletionItem
 
 from domain.errors import ParsegateError
 from parsegate.cli.formatting import sentence
-from parsegate.cli.loading import loading_modules
+from parsegate.cli.loading import load_in_advance, load_on_use, loading_modules
 lazy import parsegate_client
 lazy from domain.settings import check_safeguards
 lazy from parsegate.cli.connection import describe_error
@@ -86,7 +86,17 @@ UPLOADING_COMMANDS: Final = frozenset(
     {"parse", "submit", "compare", "live-check", "jobs retry", "jobs redo", "up", "gateway", "worker", "clock"}
 )
 """These can make the provider get a document, so they stop on a misspelt safeguard."""
+WORKING_COMMANDS: Final = UPLOADING_COMMANDS | {"demo", "simulator"}
+"""These pay or serve, so they load their code before they work."""
 HELP_OPTIONS: Final = ("-h", "--help")
+
+
+def _runs_one_of(commands: frozenset[str], args: list[str]) -> bool:
+    """Whether the arguments run one of these commands, and do not just ask for its help."""
+    if any(option in args for option in HELP_OPTIONS):
+        return False
+    words = [word for word in args if word != "--"]
+    return " ".join(words[:1]) in commands or " ".join(words[:2]) in commands
 
 
 class LazyGroup(click.Group):
@@ -109,9 +119,7 @@ class LazyGroup(click.Group):
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Check the safeguards before one of the `UPLOADING_COMMANDS` runs."""
         resolved = super().resolve_command(ctx, args)
-        can_upload = not UPLOADING_COMMANDS.isdisjoint([args[0], " ".join(args[:2])])
-        only_explains = ctx.resilient_parsing or any(option in args for option in HELP_OPTIONS)
-        if can_upload and not only_explains:
+        if _runs_one_of(UPLOADING_COMMANDS, args) and not ctx.resilient_parsing:
             check_safeguards()
         return resolved
 
@@ -143,6 +151,10 @@ def main() -> None:
 
     Exits with status 2 for a usage error and 1 for a failure.
     """
+    if _runs_one_of(WORKING_COMMANDS, sys.argv[1:]):
+        load_in_advance()
+    else:
+        load_on_use()
     try:
         status = cli.main(standalone_mode=False)
         sys.stdout.flush()

@@ -20,6 +20,7 @@ from domain.settings import Mode, Settings
 from domain.telemetry.logs import configure_logs
 from models.storage.data_directory import create_data_dir
 from parsegate.cli.connection import LOOPBACK_HOSTS, UPLOAD_TIMEOUT_S, connect, uses_server_of_data_dir
+from parsegate.cli.loading import loading_modules
 from parsegate.cli.local_memory.installation import open_token_log
 from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, read_status
 from parsegate.cli.parse.record.manifest import Origin
@@ -164,6 +165,8 @@ def _start_unless_running(
 
 @contextlib.contextmanager
 def _embedded_stack(settings: Settings, *, simulator: bool, note: Note, mode: Mode | None) -> Iterator[OwnServer]:
+    with loading_modules():  # The first use of a lazy name imports its module.
+        _ = running_up, OwnServer
     configure_logs(logging.INFO if os.environ.get("PARSEGATE_DEBUG") else logging.CRITICAL)
     # The public URL does not lead to this short-lived port, so poll instead of waiting for webhooks.
     settings = settings.model_copy(update={"public_url": None})
