@@ -25,7 +25,7 @@ from gateway.http.request_metrics import RequestTimes
 from gateway.http.threads import ElasticPool, run_in
 from gateway.publishing.publisher import Publisher
 from models.admin.runtime_settings import effective_mode
-from models.db.startup import database_url
+from models.db.locations import database_url
 from models.jobs.correlation import labels_of, labels_of_job
 from models.storage.store import Store
 from models.storage.store_status import StoreStatus

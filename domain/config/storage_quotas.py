@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Final
 
+MIN_FREE_BYTES: Final = 1024 * 1024
+"""A refused upload is deleted, so a full disk often has a little room left. Less than this counts as full."""
 _DECIMAL_UNITS: Final = {"B": 1, "kB": 10**3, "MB": 10**6, "GB": 10**9, "TB": 10**12}
 _UNITS: Final = {name.lower(): size for name, size in _DECIMAL_UNITS.items()} | {
     f"{prefix}ib": 1024**power for power, prefix in enumerate("kmgt", 1)

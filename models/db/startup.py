@@ -9,13 +9,12 @@ from typing import Final
 
 from domain.backoff import backoff_s
 from domain.config.servers import display_address
-from domain.config.sources import STORE_FOLDER
-from domain.config.trial_locations import sqlite_url, trial_store_url
+from domain.config.trial_locations import trial_store_url
 from domain.errors import BadSetting, Misconfigured, StoreRefused, StoreUnavailable
 from domain.money.amounts import ZERO, from_usd
 from domain.settings import Mode, Settings, setting_names
 from models.db.database import open_database
-from models.db.default_database import default_database
+from models.db.locations import configured_store_url, database_url
 from models.jobs.queue import wake_deferred
 from models.migrations import check_schema
 from models.money.budgets import configure_daily_budget
@@ -28,18 +27,6 @@ def store_url(settings: Settings) -> str:
     """Return the location of the files that belong to the open database."""
     url = configured_store_url(settings)
     return trial_store_url(url) if is_aside() else url
-
-
-def configured_store_url(settings: Settings) -> str:
-    """Return the file store's location, by default a folder in the data directory."""
-    return settings.results_url or str(settings.data_dir.absolute() / STORE_FOLDER)
-
-
-def database_url(settings: Settings) -> str:
-    """Return the database's URL, by default SQLite in the data directory."""
-    if settings.database_url is not None:
-        return settings.database_url.get_secret_value()
-    return sqlite_url(default_database(settings.data_dir))
 
 
 _HINTS: Final = {

@@ -9,8 +9,8 @@ from domain.errors import BadSetting, ParsegateError
 from domain.settings import Settings
 from models.db.database import reading, wrong_encoding
 from models.db.default_database import default_database
+from models.db.locations import database_url
 from models.db.moved import read_moved_mark
-from models.db.startup import database_url
 from models.importing.source import Source
 from models.importing.target import read_claim
 from models.tables import Job

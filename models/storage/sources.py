@@ -20,7 +20,7 @@ from domain.errors import RequestRejected, SourceUnavailable
 from domain.settings import Settings
 from domain.system import real_path_of
 from domain.wire.charsets import stated_charset
-from models.db.startup import database_url
+from models.db.locations import database_url
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import CHUNK_BYTES, FILES, STAGING
 from models.storage.web_pages import HEAD_BYTES, reject_web_page

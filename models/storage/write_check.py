@@ -7,13 +7,12 @@ from tempfile import TemporaryFile
 from typing import IO, Final
 from uuid import uuid4
 
+from domain.config.storage_quotas import MIN_FREE_BYTES
 from domain.config.trial_locations import sqlite_path
 from domain.errors import ParsegateError, StoreUnavailable
 from models.storage.errors import store_errors
 from models.storage.store import STAGING, Store
 
-MIN_FREE_BYTES: Final = 1024 * 1024
-"""A refused upload is deleted, so a full disk often has a little room left. Less than this counts as full."""
 PROBE_BYTES: Final = 4096
 """One block. Some file systems keep a smaller file in its metadata, even when they are full."""
 _PROBE_ID: Final = uuid4().hex

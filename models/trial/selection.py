@@ -9,7 +9,8 @@ from domain.config.servers import display_address
 from domain.errors import BadSetting
 from domain.settings import Settings
 from models.db.database import advisory_lock, transaction
-from models.db.startup import configured_store_url, database_url, wait_for
+from models.db.locations import configured_store_url, database_url
+from models.db.startup import wait_for
 from models.storage.store import WORKER_PATIENCE_S, Store
 from models.trial.budgets import copy_budgets_once
 from models.trial.databases import Databases, UnreadableTrial

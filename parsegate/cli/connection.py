@@ -15,7 +15,7 @@ from parsegate.cli.data_choice import LIVE_NOTE, ONLY_TRIAL_NOTE, TRIAL_NOTE, Da
 from parsegate.runtime.data_folder import database_exists, is_locked, read_line
 from parsegate_client import APIError, AuthenticationError, Client, ConnectionFailed, ParsegateError, UnexpectedResponse
 from parsegate_client.certificates import VERIFY_FAILED
-lazy from models.db.startup import database_url
+lazy from models.db.locations import database_url
 lazy from models.trial.marker import DataSet, read_marker
 lazy from parsegate.runtime.database import existing_database
 lazy from parsegate.runtime.reader import running_reader

@@ -27,7 +27,8 @@ from models.admin.gauges import overdue_s
 from models.admin.runtime_settings import mode_of_process
 from models.db.database import close_connection, is_postgres, open_database, server_now, server_version
 from models.db.engines import check_sqlite_version
-from models.db.startup import check_startup_settings, database_url
+from models.db.locations import database_url
+from models.db.startup import check_startup_settings
 from models.importing.startup import check_import_finished, describe_unimported_data, is_import_due
 from models.migrations import check_schema
 from models.money import drifts

@@ -8,7 +8,8 @@ from domain.config.sources import redact_url
 from domain.errors import ParsegateError, StoreUnavailable
 from domain.settings import Settings
 from models.db.database import close_connection
-from models.db.startup import database_url, store_url
+from models.db.locations import database_url
+from models.db.startup import store_url
 from models.storage.file_sample import sample_files
 from models.storage.mark import STORE_ADVICE, describe_forgotten_store, needs_mark, read_mark
 from models.storage.store import Store

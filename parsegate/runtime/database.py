@@ -6,7 +6,8 @@ from contextlib import contextmanager
 from domain.errors import WrongSchema
 from domain.settings import Settings
 from models.db.database import close_connection
-from models.db.startup import database_url, open_checked_database
+from models.db.locations import database_url
+from models.db.startup import open_checked_database
 from models.migrations import applied, newest
 from models.trial.marker import DataSet
 from models.trial.selection import open_data_to_read

@@ -30,7 +30,8 @@ from gateway.publishing.embedded_publisher import EmbeddedPublisher
 from gateway.server.threaded import bind
 from models.admin.runtime_settings import workers_mode
 from models.db.database import DatabaseClock, close_connection, is_postgres, open_database
-from models.db.startup import check_startup_settings, database_url, open_shared_database, wait_for
+from models.db.locations import database_url
+from models.db.startup import check_startup_settings, open_shared_database, wait_for
 from models.importing.startup import check_database, check_import_finished
 from models.importing.target import is_in_use
 from models.jobs.attempts import last_sent_before

@@ -6,7 +6,8 @@ from pydantic import SecretStr
 
 from domain.settings import SIMULATOR_KEY
 from models.db.database import close_connection, open_database
-from models.db.startup import database_url, store_url
+from models.db.locations import database_url
+from models.db.startup import store_url
 from models.storage.store import Store
 from models.tables import Attempt, Job
 from models.trial.marker import DataSet

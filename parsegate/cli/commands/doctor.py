@@ -8,7 +8,7 @@ from pydantic import SecretStr
 from domain.config.sources import redact_url
 from domain.settings import Settings, is_secret, setting_names, validate_settings
 from domain.telemetry.logs import configure_logs
-from models.db.startup import configured_store_url, database_url
+from models.db.locations import configured_store_url, database_url
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import sentence
 from parsegate.cli.output import json_option, print_json, print_location_warnings

@@ -21,7 +21,7 @@ from models.admin.audit_log import OPERATOR
 from models.admin.tokens import TokenScope, create_token, describe_access, get_token_by_name, list_tokens, revoke_token
 from models.admin.unknown_names import new_tenant_note
 from models.db.database import close_connection, open_database, server_now, transaction
-from models.db.startup import database_url
+from models.db.locations import database_url
 from models.importing.startup import warn_about_database
 from models.migrations import migrate
 from models.money.budgets import find_balances

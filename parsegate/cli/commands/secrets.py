@@ -19,7 +19,7 @@ from domain.wire.signatures import callback_secret, event_public_key, job_secret
 from models.admin.audit_log import OPERATOR, ChangeKind, list_changes, record_change
 from models.admin.shared_settings import record_rotated_key
 from models.db.database import server_now
-from models.db.startup import database_url
+from models.db.locations import database_url
 from models.jobs.attempts import count_sent
 from models.jobs.listing import find_by_id_prefix
 from models.jobs.records import find_job

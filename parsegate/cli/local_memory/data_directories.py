@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from domain.errors import ParsegateError
 from domain.settings import Mode, Settings
+from models.db.locations import database_url
 from parsegate.cli.connection import connect
 from parsegate.cli.formatting import sentence
 from parsegate.cli.local_memory.installation import is_users_installation
@@ -21,7 +22,6 @@ from parsegate.runtime.data_folder import database_exists
 from parsegate.runtime.second_ledger import list_data_directories
 from parsegate_client import Client
 from parsegate_client import ParsegateError as ClientError
-lazy from models.db.startup import database_url
 lazy from models.trial.marker import DataSet
 lazy from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
 lazy from parsegate.runtime.database import existing_database

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from domain.config.trial_locations import TRIAL_FOLDER
-from models.db.startup import database_url
+from models.db.locations import database_url
 from models.importing.files import is_same_path
 from models.storage.store import FILES, STAGING
 from models.trial.databases import Databases

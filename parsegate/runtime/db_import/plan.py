@@ -12,9 +12,10 @@ from domain.settings import Settings
 from models.admin.runtime_settings import instance_id
 from models.db.database import close_connection, database, open_database, server_now, wrong_encoding
 from models.db.default_database import describe_earlier_database
+from models.db.locations import configured_store_url, database_url
 from models.db.moved import MovedMark, read_moved_mark
 from models.db.schemas import check_search_path
-from models.db.startup import configured_store_url, database_url, wait_for
+from models.db.startup import wait_for
 from models.importing import target
 from models.importing.contents import Contents, read_contents
 from models.importing.errors import CannotImport

@@ -11,7 +11,7 @@ import pytest
 from parsegate_client import Client
 from tests.support.database import state_of
 from tests.support.samples.mixed_pdfs import mixed_pdf
-from tests.support.system.processes import Program
+from tests.support.system.processes import Program, run_in
 from tests.support.world import KEY
 
 pytestmark = pytest.mark.slow
@@ -101,6 +101,20 @@ def test_up_and_its_paying_command_load_nothing_during_the_first_job(start, comm
 
 def test_parse_with_its_own_server_loads_nothing_during_the_first_job(start):
     assert finished(start("parse", "report.pdf", "-o", "out")).code_loaded_at_work() == []
+
+
+def test_a_stalled_parse_loads_nothing_to_look_at_the_disks(tmp_path):
+    program = """
+import sys
+from domain.settings import read_settings
+from parsegate.cli.parse.server.full_disk import check_disks
+
+settings = read_settings()
+before = set(sys.modules)
+check_disks(settings)
+print(set(sys.modules) - before)
+"""
+    assert run_in(tmp_path, sys.executable, "-c", program).stdout == "set()\n"
 
 
 @pytest.mark.tier("full")

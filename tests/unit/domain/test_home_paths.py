@@ -10,7 +10,7 @@ import pytest
 from domain.config.trial_locations import sqlite_path
 from domain.errors import BadSetting
 from domain.settings import read_settings
-from models.db.startup import configured_store_url, database_url
+from models.db.locations import configured_store_url, database_url
 from models.storage.store import Store
 from tests.support.system.processes import environment_without_settings
 

@@ -14,7 +14,7 @@ from domain.config.trial_locations import sqlite_path, trial_file, trial_sqlite_
 from domain.ids import token_digest
 from domain.settings import read_settings
 from models.db.default_database import decide_database, describe_earlier_database
-from models.db.startup import database_url
+from models.db.locations import database_url
 from parsegate.cli.output import print_location_warnings
 from parsegate.runtime.data_folder import is_internal
 

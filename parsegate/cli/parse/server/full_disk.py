@@ -6,14 +6,15 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
+from domain.config.storage_quotas import MIN_FREE_BYTES
+from domain.config.trial_locations import sqlite_path
 from domain.errors import ParserUnavailable, StoreUnavailable
 from domain.settings import Settings
+from models.db.locations import configured_store_url, database_url
 from parsegate.cli.formatting import sentence
 from parsegate_client import APIError
-lazy from domain.config.trial_locations import sqlite_path
-lazy from models.db.startup import configured_store_url, database_url
 lazy from models.storage.store import Store
-lazy from models.storage.write_check import MIN_FREE_BYTES, find_write_problem, refuses_uploads
+lazy from models.storage.write_check import find_write_problem, refuses_uploads
 
 ASK_DOCTOR: Final = "For more, run 'parsegate doctor' with the server's settings."
 RESUME: Final = "Once that is fixed, run the same command to resume; nothing is paid twice."

@@ -7,7 +7,7 @@ import pytest
 from domain.reach import Reach
 from gateway.dependencies import host_now
 from models.db.database import database
-from models.db.startup import database_url
+from models.db.locations import database_url
 from models.jobs.choice_histories import end_choices, find_kept_contents, read_histories, record_choices
 from models.tables import Document, Job, LocalChoice
 from models.trial.databases import Databases
