@@ -3,6 +3,7 @@
 import re
 from typing import Final
 
+from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.file_types.file_kind import detect_bomless_utf16, marked_encoding
 from parsegate_local.office.rtf.fonts import escaped, group_end
 
@@ -12,19 +13,33 @@ _NOT_ASCII: Final = re.compile("[^\0-\x7f\udc80-\udcff]+")
 _COMMON_WORD: Final = re.compile(rb"\\(?:pard?|plain|line|tab|cell|fs[0-9]+)(?![a-z])")
 """Control words that come with most text, and that other bytes seldom form by chance."""
 _PADDING: Final = b" \t\r\n\0\x1a"
+_CONTROL: Final = re.compile(rb"[\0-\x08\x0e-\x1f]")
+_LETTER_OR_DIGIT: Final = re.compile(rb"[0-9A-Za-z\x80-\xff]")
 
 
 def rtf_document(data: bytes) -> bytes:
-    """Return the document from its first brace to its last. Raises `ValueError` if there is none."""
+    """Return the document with any plain words after it. Raises `ValueError` if there is none."""
     if not data.startswith(_START):
         data = _as_ascii(data)
-        data = data[data.index(_START) :]
-    end = group_end(data, 1)
-    rest = data[end:]
+    start = data.index(_START)
+    end = group_end(data, start + 1)
+    rest = data[end:].rstrip(_PADDING)
     # Some programs write a brace too many, and then go on with the document.
-    if rest.rstrip(_PADDING).endswith(b"}") or _COMMON_WORD.search(rest):
+    if rest.endswith(b"}") or _COMMON_WORD.search(rest):
         end += rest.rfind(b"}") + 1 or len(rest)
-    return data[:end]
+    elif _is_text(rest) and not rest.lstrip().startswith(b"<"):  # A server may add its own web page.
+        end += len(rest)
+    if _is_text(data[:start]) or _is_text(data[end:]):
+        note_caveat(
+            Caveat.UNREAD_PART, "Text outside the RTF document's braces was left out. Open the file in a text editor."
+        )
+    return data[start:end]
+
+
+def _is_text(data: bytes) -> bool:
+    """Whether some bytes have words, and are neither only padding nor binary data."""
+    data = data.rstrip(_PADDING)
+    return _LETTER_OR_DIGIT.search(data) is not None and _CONTROL.search(data) is None
 
 
 def _as_ascii(data: bytes) -> bytes:

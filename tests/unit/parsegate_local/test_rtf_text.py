@@ -30,6 +30,23 @@ def test_bytes_after_the_last_brace_are_no_text(after):
     assert parse(MEMO + after, "a.rtf").text == "The lift is out of order."
 
 
+@pytest.mark.parametrize("name", ["a.rtf", "notes.txt"])
+def test_plain_words_after_the_last_brace_are_kept(name):
+    parsed = parse(MEMO + b"\r\nTake the stairs.\r\n\0", name)
+    assert parsed.text == "The lift is out of order.\nTake the stairs."
+    assert not parsed.warnings
+
+
+@pytest.mark.parametrize("content", [b"The template is " + MEMO, MEMO + b"<p>Take the stairs.</p>"])
+def test_text_around_the_document_is_not_left_out_without_a_warning(content):
+    assert any("outside" in warning for warning in parse(content, "a.rtf").warnings)
+
+
+@pytest.mark.parametrize("content", [b"\xef\xbb\xbf\r\n" + MEMO + b"}\r\n\x1a", MEMO + b"\0\xff\xfe8$DM"])
+def test_padding_around_the_document_gets_no_warning(content):
+    assert not parse(content, "a.rtf").warnings
+
+
 @pytest.mark.parametrize(
     "content",
     [
