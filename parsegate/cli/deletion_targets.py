@@ -13,7 +13,7 @@ from parsegate.cli.job_ids import find_jobs, single_job_id
 from parsegate_client import Client, NotFound
 
 SHOWN_DIGITS: Final = 8
-"""Lists abbreviate a job's id to this. A number of that length hardly ever starts one by chance."""
+"""Lists abbreviate a job's id to this. A document's id of that length hardly ever starts one by chance."""
 
 
 @dataclass(frozen=True)
@@ -56,7 +56,7 @@ def _resolve(client: Client, given: str, tenant: str | None) -> Target:
     if prefix is None or not jobs:
         return Target(given, tenant, job_id=None, is_listed=_has_document(client, given, tenant))
     is_full_id = any(UUID(job_id).hex == prefix for job_id in jobs)
-    if not is_full_id and (_are_numbered_alike(given, jobs) or _has_document(client, given, tenant)):
+    if not is_full_id and (_may_be_unlisted_document(prefix, jobs) or _has_document(client, given, tenant)):
         raise click.ClickException(
             f"{given} is the start of a job's id, and may also be a document's id, so nothing was done. "
             f"For the job, give its full id: {' or '.join(jobs)}. For the document, add --tenant with its tenant, "
@@ -77,9 +77,12 @@ def _has_document(client: Client, document_id: str, tenant: str | None) -> bool:
     return bool(call(client, "GET", "/v1/documents", params=params)["items"])
 
 
-def _are_numbered_alike(given: str, jobs: Mapping[str, Mapping[str, Any] | None]) -> bool:
-    """True for a number, where documents have numbers as ids. It may be one that is deleted or still queued."""
-    numbers = [job["document_id"] for job in jobs.values() if job is not None and job["document_id"].isdecimal()]
-    if len(given) >= SHOWN_DIGITS:
-        numbers = [number for number in numbers if len(number) == len(given)]
-    return given.isdecimal() and bool(numbers)
+def _may_be_unlisted_document(prefix: str, jobs: Mapping[str, Mapping[str, Any] | None]) -> bool:
+    """Whether the start of a job's id may be the id of a document that has expired or is still queued.
+
+    That is a short one, or a number where documents have numbers of that length as ids.
+    """
+    if len(prefix) < SHOWN_DIGITS:
+        return True
+    document_ids = (job["document_id"] for job in jobs.values() if job is not None)
+    return prefix.isdecimal() and any(other.isdecimal() and len(other) == len(prefix) for other in document_ids)

@@ -86,7 +86,7 @@ def test_ambiguous_id_lists_the_candidates_and_changes_nothing(site):
     run(site, "jobs", "show", "abce", status=1)
     assert run(site, "jobs", "cancel", "ABCD2222-00").stdout == f"{SECOND}  cancelled\n"
 
-    run(site, "jobs", "delete", "--yes", "abcd1")
+    run(site, "jobs", "delete", "--yes", FIRST[:8])
     assert FIRST in run(site, "jobs", "erasure", "abcd1").stdout
     run(site, "jobs", "delete", "--yes", "abcd", status=1)
 
@@ -130,6 +130,13 @@ def test_delete_refuses_an_id_that_may_be_a_jobs_or_a_documents(site):
     assert living_ids() == ["first"]
 
 
+def test_delete_of_a_short_id_whose_document_is_still_queued_spares_the_job_that_starts_with_it(site):
+    job_id = "a1234567-0000-4000-8000-000000000000"
+    submit(site, "--document-id", "other", job_id=job_id)
+    assert job_id in run(site, "jobs", "delete", "--yes", "a123", status=1).stderr
+    assert living_ids() == ["other"]
+
+
 def test_delete_takes_the_eight_digits_that_a_list_shows_unless_documents_have_such_numbers(site):
     submit(site, "--document-id", "17", job_id="12345678-0000-4000-8000-000000000000")
     submit(site, "--document-id", "87654320", job_id="87654321-0000-4000-8000-000000000000")
@@ -157,7 +164,7 @@ def test_abbreviated_id_ignores_other_tenants(site):
     submit(site, job_id=FIRST)
     submit(site, job_id=SECOND, **other)
     assert FIRST in run(site, "jobs", "show", "abcd").stdout
-    run(site, "jobs", "delete", "--yes", "abcd", **other)
+    run(site, "jobs", "delete", "--yes", SECOND[:8], **other)
     assert FIRST in run(site, "jobs", "show", "abcd").stdout
     assert SECOND not in run(site, "jobs", "erasure", "abcd2", status=1).output
 
