@@ -67,16 +67,15 @@ class LocalChoices:
         Args:
             unread: the inputs that are empty or unreadable. A new choice covers their next versions.
         """
-        entries = {item: self._manifest.by_source(item.source) for item in chosen}
-        current = {item: entry for item, entry in entries.items() if entry and entry.content == self._content(item)}
-        paid = {item for item, entry in current.items() if entry.is_paid}
+        paid = self.with_paid_result(chosen)
         for item in paid:
             self.record.forget_former(self._drive.earlier_places(item, self.record))
+        leaves_it_to_jobs = self._mode.is_local_by_choice and not self._mode.is_own_choice
         uncovered = self.memory.remember(
             [self._files[item] for item in (*chosen, *(unread if self._mode.is_local_by_choice else ()))],
             self._mode,
             paid={self._files[item] for item in paid},
-            repeated={self._files[item] for item, entry in current.items() if entry.state == JobState.COMPLETED},
+            repeated={self._files[item] for item in chosen if self._has_result(item)} if leaves_it_to_jobs else (),
         )
         self.record.add((item, self._content(item)) for item in chosen if item not in paid)
         uncovered_files = set(uncovered)
@@ -99,6 +98,15 @@ class LocalChoices:
         """Whether the output folder has a paid result of the input as it is now."""
         entry = self._manifest.by_source(item.source)
         return entry is not None and entry.is_paid and entry.content == self._content(item)
+
+    def with_paid_result(self, inputs: Collection[Input]) -> set[Input]:
+        """Like `has_paid_result`, without reading an entry for each of many unpaid inputs."""
+        paid = self._manifest.paid_contents() if inputs else ()
+        return {item for item in inputs if self._content(item) in paid and self.has_paid_result(item)}
+
+    def _has_result(self, item: Input) -> bool:
+        entry = self._manifest.by_source(item.source)
+        return entry is not None and entry.state == JobState.COMPLETED and entry.content == self._content(item)
 
     def _chosen_contents(self) -> set[str]:
         """The server takes the job of a guess for a choice."""

@@ -68,7 +68,7 @@ class KeptLocal:
         if server.mode.given is Mode.LOCAL:
             earlier.forget(cancel_uploads(server.client, choices.memory.server.unsent_job_ids, self.report.note))
         guessed = self._guess(server, chosen)
-        kept = set() if server.mode.uploads_local else {item for item in chosen if not choices.has_paid_result(item)}
+        kept = set() if server.mode.uploads_local else set(chosen) - choices.with_paid_result(chosen)
         for item in kept:
             self.report.chosen_local(item.shown)
         if server.mode.is_local_by_choice:

@@ -116,7 +116,7 @@ def test_a_complete_result_has_no_warning(site):
     job = site.http.get(f"/v1/documents/{job_id}").json()
     assert (job["truncated"], job["failed_pages"], job["warnings"]) == (False, [], [])
     assert "Parsegate-Warnings" not in site.http.get(f"/v1/documents/{job_id}/result").headers
-    assert site.sdk.parsing.get(job_id).job.model_extra == {}
+    assert site.sdk.parsing.get(job_id).job.model_extra == {"error_code": None}
     assert run(site, "result", job_id).stderr == ""
 
 
