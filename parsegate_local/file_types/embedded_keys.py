@@ -42,7 +42,9 @@ _ESCAPED_SPACE: Final = re.compile(rb"\\{1,4}[nrt]")
 _ESCAPE: Final = re.compile(rb"\\++(?:u00([2-7][0-9A-Fa-f]))?")
 _LINE: Final = re.compile(rb"[A-Za-z0-9+/]{%d,}" % MIN_LINE_CHARACTERS)
 _RTF_MAGIC: Final = b"{\\rtf"
-_RTF_MARKUP: Final = re.compile(rb"\\(?:'([0-9a-fA-F]{2})|([a-z]++)-?\d*+ ?|(.))|[{}\r\n]", re.DOTALL)
+_RTF_CODES: Final = rb"'[0-9a-fA-F]{2}(?: ?\\'[0-9a-fA-F]{2})*+"
+"""In scripts such as Cyrillic, each letter is a code. Decoding them one by one would be ten times as slow."""
+_RTF_MARKUP: Final = re.compile(rb"\\(?:(%b)|([a-z]++)-?\d*+ ?|(.))|[{}\r\n]" % _RTF_CODES, re.DOTALL)
 _RTF_BREAKS: Final = frozenset({b"par", b"line", b"cell", b"tab", b"page", b"\n", b"\r", b"~"})
 _OPENSSH_MAGIC: Final = b"openssh-key-v1\0"
 
@@ -61,9 +63,10 @@ def holds_private_key(content: BinaryIO) -> bool:
 
 def _text_of_markup(markup: re.Match[bytes]) -> bytes:
     """What a piece of RTF's markup stands for. A word processor puts such pieces even within a line of a key."""
-    code, word, sign = markup.groups()
-    if code is not None:
-        return bytes.fromhex(code.decode()).decode("cp1252", errors="replace").encode()
+    codes, word, sign = markup.groups()
+    if codes is not None:
+        digits = codes.replace(b" ", b"20").translate(None, b"\\'")
+        return bytes.fromhex(digits.decode()).decode("cp1252", errors="replace").encode()
     if (word or sign) in _RTF_BREAKS:
         return b"\n"
     return sign or b""

@@ -139,6 +139,12 @@ def test_rtf_with_a_shortened_key_is_a_document(surroundings, text):
     assert not is_withheld(SURROUNDINGS[surroundings](text), "notes.rtf")
 
 
+def test_a_key_is_found_in_rtf_that_has_a_code_for_each_letter():
+    key = rsa_key().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    codes = "".join(" " if byte == ord(" ") else rf"\'{byte:02x}" for byte in key)
+    assert is_withheld(rf"{{\rtf1 {codes}}}", "notes.rtf")
+
+
 def test_a_public_key_is_no_key():
     public = rsa_key().public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
     assert not is_withheld(SURROUNDINGS["fence"](public))
