@@ -15,8 +15,8 @@ LAZY_LIBRARIES: Final = frozenset({"falcon", "prometheus_client", "pydantic", "r
 LAZY_IMPORTERS: Final = OWN_PACKAGES | LAZY_LIBRARIES | sys.stdlib_module_names
 HTTPX_COMMAND: Final = "httpx._main"
 """httpx always imports its own command line, which would load rich and Pygments."""
-OWN_SERVER: Final = "parsegate.cli.parse.server.own_server"
-"""It imports the whole server, so `parse` loads it only if it starts one."""
+NOT_IN_ADVANCE: Final = ("parsegate.cli.parse.server.own_server", "parsegate.cli.savings.")
+"""Large modules that work never loads: `parse` starts its own server first, and only `quote` imports savings lazily."""
 ALLOCATIONS_PER_COLLECTION: Final = 200_000
 """Most commands end before they reach this number."""
 
@@ -44,7 +44,7 @@ def load_in_advance() -> None:
 
 
 def _stays_lazy(_importer: str | None, imported: str, _names: object) -> bool:
-    return imported == OWN_SERVER or not imported.startswith("parsegate.cli.")
+    return imported.startswith(NOT_IN_ADVANCE) or not imported.startswith("parsegate.cli.")
 
 
 @contextmanager
