@@ -10,7 +10,9 @@ from typing import Final
 OWN_PACKAGES: Final = frozenset(
     {"actors", "domain", "gateway", "llamaparse", "models", "parsegate", "parsegate_client", "parsegate_local"}
 )
-LAZY_LIBRARIES: Final = frozenset({"falcon", "prometheus_client", "pydantic", "rich", "structlog", "uvicorn"})
+LAZY_LIBRARIES: Final = frozenset(
+    {"click", "falcon", "opentelemetry", "prometheus_client", "pydantic", "rich", "structlog", "uvicorn"}
+)
 """These import much that a command does not use. Not every library works with lazy imports: httpx and httpcore fail."""
 LAZY_IMPORTERS: Final = OWN_PACKAGES | LAZY_LIBRARIES | sys.stdlib_module_names
 HTTPX_COMMAND: Final = "httpx._main"
