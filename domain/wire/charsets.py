@@ -30,7 +30,8 @@ def codec_name(label: str | None) -> str | None:
     if not label:
         return None
     try:
-        name = _web_codec_name(label) or codecs.lookup(label).name
+        # Python warns of a name that is not ASCII.
+        name = _web_codec_name(label) or codecs.lookup(label.encode("ascii", errors="replace").decode()).name
         "".encode(name)  # fails for codecs such as base64
     except LookupError, ValueError:
         return None

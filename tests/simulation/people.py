@@ -206,6 +206,8 @@ class People:
         self.cancelled.add(job.job_id)
 
     def _protect(self, job: Job) -> None:
+        if job.document_id not in self._messages:
+            return  # The job only reports a message for a deleted document.
         now = self._fibers.now
         submission = Submission.model_validate(self._messages[job.document_id] | {"tags": [LOCAL_ONLY_TAG]})
         accept_submission(submission, initiator=INITIATOR, now=now, due_at=now, corrects=Corrects.NEVER)

@@ -43,8 +43,9 @@ def before_call(context: Any, case: Any, kwargs: dict[str, Any]) -> None:
     is_right = case.meta is not None and case.meta.generation.mode.is_positive
     if is_right and case.operation.path.startswith(("/webhook", "/api/v1/webhooks")):
         kwargs["auth"] = Signed((case.path_parameters or {}).get("job_id"))
-    if is_right and case.media_type == FORM and not case.body.get("file"):
-        case.body["file"] = "A text."  # A minimum length would break generated clients.
+    if is_right and case.media_type == FORM and (not case.body.get("file") or case.operation.path == "/v1/files"):
+        # A minimum length would break generated clients. No schema says that a path is refused as a file's content.
+        case.body["file"] = "A text."
     if is_right and case.operation.path == "/v1/ocr":
         case.body |= {"model": None, "document": {"document_url": "data:text/plain;base64,QSBub3RlLg=="}}
 
