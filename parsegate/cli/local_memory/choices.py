@@ -45,7 +45,7 @@ class Choices:
     Args:
         record: the output folder's log.
         token_log: that of the command's token, or None if the command uses the user's own installation.
-        is_trial: the server's results are simulated, so they end no choice.
+        is_trial: the server's results are simulated, so they end a choice only for that trial.
         find_paid: returns the contents of which the output folder has a paid result. It is called often.
 
     Attributes:
@@ -125,6 +125,9 @@ class Choices:
         for path, fact in facts.items():
             if self._was_bought(fact) or (path in doubts and self._was_ended(path, fact, current)):
                 changes[keys[path]] = Fact(False, fact.time_ns)
+                continue
+            if self._is_trial and fact.content in self.server.bought and self._end_of(fact.content) is None:
+                self.recorded.pop(path, None)  # The trial goes on as after a purchase, but the logs keep the choice.
                 continue
             self._lasting_paths[path] = fact
             content = current.get(path) if path in doubts else None

@@ -120,7 +120,7 @@ def test_one_review_ends_every_waiting_job_with_a_whole_result_and_pays_each_pag
         visitor.log_in(token)
         review, listed = press_button(visitor, visitor.http.get("/dashboard/service"))
         _, confirmed = press_button(visitor, review, confirmed="yes")
-    assert (listed, confirmed) == (len(PAID_PAGES) + len(KEPT), len(PAID_PAGES))
+    assert (listed, confirmed) == (len(PAID_PAGES), len(PAID_PAGES))
     wait_until_all_have_ended(site)
 
     latest = latest_jobs(site)
