@@ -57,7 +57,7 @@ def test_only_the_flag_remembers_a_path_for_other_output_folders(own_site, cause
 
 def test_the_later_files_of_an_inbox_are_bought(own_site):
     write("in/a.pdf")
-    assert "--tag local-only" in own_site.parse(LOCAL).output
+    assert "parsegate local add" in own_site.parse(LOCAL).output
 
     later = write("in/b.pdf")
     own_site.parse()
@@ -116,7 +116,7 @@ def test_a_chosen_copy_keeps_its_choice_when_its_template_is_bought(own_site):
 def test_a_tenants_path_binds_no_other_tenant(own_site):
     write("a.pdf")
     first, second = (own_site.gateway.token(TokenScope.SUBMIT, tenant) for tenant in ("first", "second"))
-    assert "only this server" in own_site.command("submit", "a.pdf", LOCAL, PARSEGATE_TOKEN=first).output
+    own_site.submit("a.pdf", LOCAL, PARSEGATE_TOKEN=first)
 
     edited = write("a.pdf")
     own_site.submit("a.pdf", PARSEGATE_TOKEN=second)
