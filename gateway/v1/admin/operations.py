@@ -33,7 +33,7 @@ from models.admin.runtime_settings import clear_exhausted, instance_id, read_exh
 from models.admin.tokens import TokenScope
 from models.db.database import server_now
 from models.db.startup import find_missing_setting
-from models.jobs.local_switch import cancel_stopped_jobs, count_waiting_jobs
+from models.jobs.local_switch import cancel_stopped_jobs, count_waiting_jobs, list_jobs_for_provider
 from models.jobs.queue import wake_deferred, wake_next
 from models.jobs.unbought import LISTED_DAYS, count_unbought
 from models.lifecycle import Environment
@@ -215,10 +215,11 @@ class ModeResource(Resource):
         """Set the mode. Any but local mode also resets the breakers and exhausted credits, as after an outage."""
         now = self._clock()
         counts = {"taken_jobs": count_waiting_jobs().taken} if mode is Mode.LOCAL else {}
+        waiting = list_jobs_for_provider() if mode is Mode.LOCAL else []
         set_mode(mode, self._dependencies.configured_mode, initiator=initiator, now=now)
         if (switch := read_flags().local_switch) is not None:
             environment = Environment(now, instance_id(now), self._has_exchange)
-            counts["cancelled_jobs"] = cancel_stopped_jobs(switch, environment)
+            counts["cancelled_jobs"] = cancel_stopped_jobs(switch, waiting, environment)
         if mode is not Mode.LOCAL:
             counts["unbought_jobs"] = count_unbought(EVERYTHING, now)
             self._limiter(now).close_breakers()

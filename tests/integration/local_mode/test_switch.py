@@ -6,6 +6,7 @@ import httpx
 import pytest
 
 from domain.job.states import JobState
+from gateway.v1.admin import operations
 from models.tables import Job
 from parsegate.cli.parse.jobs import runner
 from tests.integration.local_mode import ways_in
@@ -35,6 +36,22 @@ def test_the_switch_cancels_a_job_that_asked_for_the_provider(site, mode, steps)
     assert "Cancelled 1 waiting job" in site.command("mode", "set", "local").output
 
     assert (site.bill, site.uploads, site.job(job_id)["state"]) == (0, uploads, "cancelled")
+
+
+def test_the_switch_counts_the_jobs_that_a_worker_cancels_first(site, monkeypatch):
+    submit_waiting(site, "a.pdf", "--mode", "real")
+    site.advance_jobs(1)
+    set_mode = operations.set_mode
+
+    def set_mode_and_work(*arguments, **options):
+        set_mode(*arguments, **options)
+        site.world.drain()
+
+    monkeypatch.setattr(operations, "set_mode", set_mode_and_work)
+
+    assert "Cancelled 1 waiting job" in site.command("mode", "set", "local").output
+    assert "Cancelled" not in site.command("mode", "set", "local").output
+    assert site.bill == 0
 
 
 def test_a_split_job_keeps_the_range_that_was_sent_and_sends_no_other(site):
