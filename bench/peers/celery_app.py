@@ -44,7 +44,7 @@ def parse(document_id: str) -> None:
 
 
 @app.task(bind=True, max_retries=None)
-def collect(self: Task[Any, Any], document_id: str) -> None:
-    """The result."""
+def collect(self: "Task[Any, Any]", document_id: str) -> None:  # noqa: UP037
+    """The result. Celery evaluates annotations, and its `Task` is generic only in the type stubs."""
     if not steps.collect(document_id):
         raise self.retry(countdown=0.1)
