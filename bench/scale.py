@@ -3,7 +3,7 @@
 The gateway, scheduler, RabbitMQ, PostgreSQL and simulator keep running; workers are started for each round. "In flight"
 means being parsed by the provider. Ten thousand such jobs are inserted into the database while others are parsed,
 because sustaining that many at 30 seconds each would take 333 submissions per second, more than this setup can do. One
-round's documents show that nothing blocks on a slow provider; `bench.flight` uses ten thousand real jobs.
+round's documents show that nothing blocks on a slow provider.
 """
 
 from collections.abc import Callable, Mapping, Sequence
