@@ -242,6 +242,8 @@ class Job(Base):
     """The `PageCount` of a document whose pages are estimated."""
     estimate = BigIntegerField(null=True)
     """The quoted cost. If the pages are estimated, it is the smallest reservation to start with, until admission."""
+    quoted_price = BigIntegerField(null=True)
+    """The guessed price at which a retry was confirmed. The job stops before it would cost more."""
     cost = BigIntegerField(default=0)
     """What the job has cost so far."""
 

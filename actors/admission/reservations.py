@@ -69,9 +69,11 @@ def step_aside(context: Context, snapshot: Snapshot, job_plan: Plan) -> Outcome 
     return follow_duplicate(context, snapshot, job_plan.leader_id, context.clock() + DUPLICATE_WAIT)
 
 
-def plan_again(context: Context, snapshot: Snapshot, attempt_id: UUID | None = None) -> Outcome:
+def plan_again(
+    context: Context, snapshot: Snapshot, attempt_id: UUID | None = None, *, why: str = "looking for pages to reuse"
+) -> Outcome:
     """Send a job back to the step that copies pages. For `attempt_id`, see `defer`."""
-    outcome = apply(context, snapshot, events.PlanChanged(why="looking for pages to reuse", attempt_id=attempt_id))
+    outcome = apply(context, snapshot, events.PlanChanged(why=why, attempt_id=attempt_id))
     if outcome:
         context.enqueue("check_budget", job_id=snapshot.job.job_id)
     return outcome
@@ -118,6 +120,19 @@ def document_limits_of(context: Context, job: Job) -> PagePlan:
         if coverage_of(job).done or is_split(job):
             return PagePlan(pages, pages, pages, max(prices.tiers.values()), is_estimate=job.pages_guessed)
         return PagePlan(pages, pages, pages, job.estimate or 0, pages)
+
+
+def price_above_quote(context: Context, job: Job) -> Millicredits | None:
+    """What a counted job would cost in all with its next purchase, if that is more than its `quoted_price`."""
+    if job.quoted_price is None or context.mode_of(job) is Mode.LOCAL:
+        return None
+    job_plan = plan_job(context, job)
+    if not job_plan.is_ready_to_parse:
+        return None
+    limits = document_limits_of(context, job)
+    pages = min(len(job_plan.buy | job_plan.fallback), limits.wanted)
+    price = Millicredits(job.cost + limits.amount(pages))
+    return price if price > job.quoted_price else None
 
 
 def reserves_all_pages(job: Job) -> bool:
@@ -285,6 +300,8 @@ def start_next_range(context: Context, snapshot: Snapshot) -> Outcome:
     """
     job = snapshot.job
     why = f"still to parse: {needed_pages(job).describe_with_noun()}"
+    if price_above_quote(context, job) is not None:
+        return plan_again(context, snapshot, why=why)  # That step ends the job with the pages that it has.
     if job.split:
         paused = apply(context, snapshot, events.Paused(why=why, estimate=min_reservation(context, job)))
         continue_with(context, "check_budget", paused.snapshot)

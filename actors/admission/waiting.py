@@ -30,7 +30,7 @@ def queue_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing, 
     """Queue a job that was just priced and not admitted at once, or reject it if it can never fit in a budget."""
     job = snapshot.job
     if (error := _oversized_error(context, job)) is not None:
-        apply(context, snapshot, events.PricingFailed(error=error))
+        apply(context, snapshot, events.PricingFailed(error=error, pricing=pricing))
         return
     if not backlog.has_waiting:
         queue.level_ranks(job.priority)

@@ -4,7 +4,7 @@ from dataclasses import asdict, replace
 from typing import Final
 
 from actors.admission.admit import admit_at_once, admit_waiting
-from actors.admission.reservations import min_reservation, must_end_truncated, plan_job
+from actors.admission.reservations import min_reservation, must_end_truncated, plan_job, price_above_quote
 from actors.admission.waiting import queue_priced, review
 from actors.context import LEASE, Context
 from actors.crashes import attribute_errors_to
@@ -16,11 +16,12 @@ from domain.job import events
 from domain.job.coverage import awaits_first_pages
 from domain.job.documents import PageCount
 from domain.job.duplicates import WorkKeys
+from domain.job.failure_advice import ABOVE_QUOTE
 from domain.job.local_kinds import LOCAL_KINDS
 from domain.job.local_only import own_mode
 from domain.job.options import check_options
 from domain.job.states import WAITING, JobState
-from domain.money.amounts import Millicredits
+from domain.money.amounts import Millicredits, format_cost
 from domain.money.page_limits import plan_pages
 from domain.money.pricing import pricing_terms
 from domain.ratelimit.parser_bulkhead import retry_delay_s
@@ -120,6 +121,9 @@ def _admit(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> boo
     job = build_row(Job, columns_of(snapshot.job) | vars(pricing), document=snapshot.job.document)
     job.estimate = min_reservation(context, job)
     pricing = replace(pricing, estimate=Millicredits(job.estimate))
+    if (price := price_above_quote(context, job)) is not None:
+        _stop_at_quote(context, snapshot, pricing, price)
+        return True
     priced = Snapshot(job, snapshot.attempts)
     if admit_at_once(context, priced, pricing):
         return True
@@ -127,6 +131,17 @@ def _admit(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> boo
         return False
     queue_priced(context, priced, pricing, queue.backlog())
     return True
+
+
+def _stop_at_quote(context: Context, snapshot: Snapshot, pricing: events.Pricing, price: Millicredits) -> None:
+    """End a retry that costs more than was confirmed. It keeps the pages that it has bought."""
+    if any(attempt.parsed_pages for attempt in snapshot.attempts):
+        finish_with_stored_pages(context, snapshot, why="more pages would cost more than was quoted")
+        return
+    usd_per_credit = context.settings.prices_at(context.clock()).usd_per_credit
+    quoted = format_cost(snapshot.job.quoted_price or 0, usd_per_credit)
+    message = f"The job costs {format_cost(price, usd_per_credit)}, but was confirmed at a guess of {quoted}."
+    apply(context, snapshot, events.PricingFailed(error=RequestRejected(message, reason=ABOVE_QUOTE), pricing=pricing))
 
 
 def _count_pages(context: Context, job: Job) -> PageCount:

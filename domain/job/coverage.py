@@ -85,6 +85,11 @@ def is_word_or_slides(job: JobRow) -> bool:
     return is_office and not is_spreadsheet(job)
 
 
+def is_uncounted(job: JobRow) -> bool:
+    """True if a job's file has fixed pages, as a PDF or an image does, but their number was guessed from its size."""
+    return job.pages_guessed and job.page_count is not None and job.page_count.get("kind") in {"pdf", "image"}
+
+
 def is_split(job: JobRow) -> bool:
     """True if a job buys as many pages as the budget allows, and the rest later."""
     return job.split and not is_spreadsheet(job)

@@ -126,9 +126,14 @@ class Priced(Event):
 
 
 class PricingFailed(Event):
-    """The job cannot be priced, or costs more than a budget's whole limit."""
+    """The job cannot be priced, or costs too much.
+
+    With `pricing`, its price exceeds a budget's whole limit or its own quote. The job is then rejected, and keeps its
+    page count for the quote of a retry.
+    """
 
     error: ParsegateError
+    pricing: Pricing | None = None
 
 
 # Admission. With an `attempt_id`, the job was admitted already and gives up that unsent attempt.

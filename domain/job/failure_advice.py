@@ -4,6 +4,8 @@ from typing import Final
 
 from domain.errors import SIMULATOR_NO_OCR, TRANSIENT_FAILURES, is_unlisted_failure
 
+ABOVE_QUOTE: Final = "above_quote"
+_FOR_ABOVE_QUOTE: Final = "Retry the job to pay that price."
 _FOR_UNLISTED: Final = "Retry the job. If LlamaParse fails it again, try another tier, or save the file again as a PDF."
 _FOR_TRANSIENT: Final = "Retry the job later. If it happens again, split the file."
 
@@ -12,6 +14,8 @@ def with_advice(message: str | None, reason: str | None) -> str | None:
     """Add what to do to a failure of the provider that does not say so, such as ``INTERNAL_ERROR``."""
     if message is None or SIMULATOR_NO_OCR in message:
         return message
+    if reason == ABOVE_QUOTE:
+        return f"{message} {_FOR_ABOVE_QUOTE}"
     if is_unlisted_failure(reason):
         return f"{message.rstrip('.')}. {_FOR_UNLISTED}"
     if reason in TRANSIENT_FAILURES:

@@ -122,10 +122,11 @@ def _priced(event: events.Priced, change: Change) -> None:
 @_rule.register
 def _pricing_failed(event: events.PricingFailed, change: Change) -> None:
     _require_waiting(change, is_queued=False)
-    if event.error.reason == "over_a_whole_window":
-        _fail(change, event.error, "admission", JobState.REJECTED)
-    else:
+    if event.pricing is None:
         _fail(change, event.error, "check_budget")
+    else:
+        _set_page_count(change, event.pricing)
+        _fail(change, event.error, "admission", JobState.REJECTED)
 
 
 # Admission
@@ -594,11 +595,13 @@ def _require_waiting(change: Change, *, is_queued: bool) -> None:
     _require(change.state in WAITING and (change.snapshot.job.queue_rank is not None) == is_queued)
 
 
+def _set_page_count(change: Change, pricing: events.Pricing) -> None:
+    change.job |= {"pages": pricing.pages, "pages_guessed": pricing.pages_guessed, "page_count": pricing.page_count}
+
+
 def _set_pricing(change: Change, pricing: events.Pricing) -> None:
+    _set_page_count(change, pricing)
     change.job |= {
-        "pages": pricing.pages,
-        "pages_guessed": pricing.pages_guessed,
-        "page_count": pricing.page_count,
         "estimate": pricing.estimate,
         "work_key": pricing.work_key,
         "retired_key": pricing.retired_key,

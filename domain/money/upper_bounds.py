@@ -15,6 +15,8 @@ MAY_BE_SENT_AGAIN: Final = (
     "because it is then sent once more."
 )
 """This holds for every price, also for an upper bound, which is that of one attempt."""
+STOPS_AT_GUESS: Final = "The retry stops before it would cost more than the guess, and you can then decide again."
+"""Follows `MayCostMore.GUESSED` where the confirmation passes the price on to the retry."""
 
 
 class MayCostMore(StrEnum):
@@ -22,6 +24,7 @@ class MayCostMore(StrEnum):
 
     SPREADSHEET = "A spreadsheet is priced by sheets and cells at an assumed rate, and no page limit caps its bill."
     CONTINUES = "The page count is an estimate. A longer document continues within the budget, and costs more."
+    GUESSED = "A file's pages could not be counted, so its price is a guess, and may be too low."
     UNKNOWN_OPTION = "An option that Parsegate does not know is passed to the provider, which may charge for it."
     ROUTED = "Routing classifies the pages again on submission. If that fails, every page is paid for."
     REUSED = "Reused pages are paid for again if their earlier result is deleted, expires or cannot be divided."

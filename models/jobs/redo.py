@@ -19,6 +19,7 @@ from domain.job.local_version import has_earlier_version
 from domain.job.options import check_options
 from domain.job.page_sets import PageSet
 from domain.job.states import ATTEMPT_FINAL, JobState, Provenance
+from domain.money.amounts import Millicredits
 from domain.settings import Mode, Settings
 from domain.wire.dead_letters import REFUSED_SUBMISSIONS
 from models.admin.runtime_settings import mode_of_process
@@ -188,6 +189,7 @@ def create_retry(
     deliver: Callable[[UUID], None] | None = None,
     flags: LocalFlags = NO_FLAGS,
     settings: Settings | None = None,
+    quoted_price: Millicredits | None = None,
 ) -> Job:
     """Create a job that retries a document, or return the later job that already does.
 
@@ -198,6 +200,7 @@ def create_retry(
         deliver: receives the `parse.pending` deliveries of a new job; see `add_webhooks`.
         flags: with `upload_local`, the retry also replaces the pages of local mode and of a fallback.
         settings: of the process that received the request, which may choose local mode.
+        quoted_price: the guess that was confirmed. The new job stops before it would cost more.
 
     Raises:
         RequestConflict: the job is running, has every page or was malformed, its document was deleted, or its last
@@ -234,6 +237,7 @@ def create_retry(
             due_at=due_at,
             tier=tier,
             caller=caller,
+            quoted_price=quoted_price,
         )
         add_webhooks(retry, webhooks_of(last.job_id), now, deliver=deliver)
         return get_job(retry.job_id)
@@ -334,12 +338,14 @@ def _resubmit(
     due_at: datetime,
     tier: str | None = None,
     caller: Caller = Caller.OTHER,
+    quoted_price: Millicredits | None = None,
 ) -> Job:
     """Create the job. With `pages`, it parses only those, and takes the others over from `last_job_with_pages`."""
     columns = {name: getattr(job, name) for name in _INHERITED} | {"redoes": job.job_id, "token": token}
     columns |= mode._asdict()
     columns["tier"] = tier or job.tier
     columns["requested_by"] = caller
+    columns["quoted_price"] = quoted_price
     # A stored job of a command may lack the field, and be for a secret that lay among documents.
     if job.requested_by is Caller.COMMAND and job.mode is not Mode.REAL:
         columns["documents_only"] = True

@@ -153,7 +153,7 @@ def test_one_review_buys_what_a_switch_in_an_outage_left_without_a_paid_result(s
     expect(page.locator("#taken .file")).to_have_count(5)
     capture(page, "taken")
     page.get_by_role("button", name="Parse 4 documents with LlamaParse").click()
-    expect(page.locator("#uploads")).to_contain_text("4 documents will be uploaded")
+    expect(page.locator("#uploads")).to_contain_text("Up to 4 documents will be uploaded")
     expect(page.locator("main")).not_to_contain_text("private.pdf")
     capture(page, "buy")
     page.get_by_role("button", name="Parse 4 jobs with LlamaParse").click()

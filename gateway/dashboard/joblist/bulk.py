@@ -12,14 +12,22 @@ import falcon.asgi
 from domain.errors import RequestConflict
 from domain.job.coverage import retryable_pages
 from domain.job.local_version import has_outdated_pages
-from domain.job.price_fields import refuse_ignored
+from domain.job.price_fields import Fields, refuse_ignored
 from domain.job.states import FINAL, JobState
 from gateway.dashboard.fields import parse_choice
 from gateway.dashboard.frame import Page, single_param
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.kept_page import KEPT_PATH
 from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
-from gateway.dashboard.joblist.retries import ALREADY_RETRIED, REUSED, Candidate, check_still_free, review_context
+from gateway.dashboard.joblist.retries import (
+    ALREADY_RETRIED,
+    GUESS,
+    LOCAL,
+    REUSED,
+    Candidate,
+    check_still_free,
+    review_context,
+)
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.retry_offers import check_offer, describe_routed_pages, has_pages_to_buy
@@ -32,7 +40,7 @@ from gateway.http.loose_fields import query_fields
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.resource import requires
-from gateway.v1.documents.actions import JobCancel, JobRetry
+from gateway.v1.documents.actions import QUOTED_CREDITS, JobCancel, JobRetry
 from gateway.v1.documents.retry_quote import RetryQuote, RetryQuotes
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.listing import list_jobs
@@ -44,9 +52,7 @@ MAX_JOBS: Final = 500
 """Per request. Repeat the action for the rest."""
 MAX_OTHER_FIELDS: Final = 10
 JOB_FIELD: Final = "job-"
-"""A selected job is a field named with this prefix and the job's id."""
-LOCAL: Final = "local"
-"""That field's value if the review said that the job is retried in local mode."""
+"""A selected job is a field named with this prefix and the job's id. After a review, it has `Candidate.promise`."""
 MAX_COUNTING_S: Final = 5.0
 """After this long, a review reads no more files to price the jobs that were never counted."""
 
@@ -169,13 +175,20 @@ class BulkAction(Page):
                 await run_in(pool, self._cancel.cancel, job_id, bearer)
                 return ActionResult(job.document.filename, job_id)
             await run_in(pool, self._check_offer, action, job)
-            fields = [("upload_local", True) if action is Action.BUY else ("only_if_local", value == LOCAL)]
+            fields = _retry_fields(action, value)
             if value == REUSED:
                 check_still_free(await self._quotes.quote(job_id, bearer, fields=fields, only_once=True))
             retry, is_repeat = await self._retry.retry(job_id, bearer, fields=fields, only_once=True)
         except ITEM_ERRORS as error:
             return _failure(job_id, job, error)
         return ActionResult(job.document.filename, retry.job_id, ALREADY_RETRIED if is_repeat else None)
+
+
+def _retry_fields(action: Action, promise: str) -> Fields:
+    flag = ("upload_local", True) if action is Action.BUY else ("only_if_local", promise == LOCAL)
+    if promise.startswith(GUESS):
+        return [flag, (QUOTED_CREDITS, promise.removeprefix(GUESS))]
+    return [flag]
 
 
 def _selected(fields: Mapping[str, str]) -> dict[UUID, str]:

@@ -8,6 +8,7 @@ REASONS: Final[Mapping[str, str]] = {
     # Money
     "budget_exhausted": "Budget used up",
     "over_a_whole_window": "Costs more than the whole budget",
+    "above_quote": "Costs more than was quoted",
     "credits_exhausted": "LlamaParse account out of credits",
     "not_priced": "No known price",
     "storage_quota_exceeded": "Storage quota used up",

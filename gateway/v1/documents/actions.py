@@ -2,21 +2,24 @@
 
 from collections.abc import Callable
 from dataclasses import asdict, replace
-from typing import Final, NamedTuple
+from decimal import Decimal
+from typing import Annotated, Final, NamedTuple
 from uuid import UUID
 
 import falcon.asgi
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, WithJsonSchema
 
 from domain.errors import RequestRejected
 from domain.job.callers import Caller, caller_of
 from domain.job.local_choice import LocalFlags
 from domain.job.local_switch import PROVIDER_MODES
 from domain.job.price_fields import Fields, field_name, price_terms, refuse_ignored
+from domain.money.amounts import MAX_CREDITS, MILLI, Millicredits
 from domain.money.pricing import TIERS
 from domain.spelling import canonical_name, parse_boolean
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import changeable_job
+from gateway.http.bodies import validate_object
 from gateway.http.loose_fields import read_loose_fields
 from gateway.http.middleware import correlation_id
 from gateway.http.responses import (
@@ -40,10 +43,18 @@ from models.jobs.redo import create_retry
 from models.tables import Job
 
 _FLAGS: Final = ("upload_local", "keep_local", "inherits_choice", "only_if_local")
+QUOTED_CREDITS: Final = "quoted_credits"
 ONLY_THE_TIER: Final = (
     "A retry can change only the tier. To change the file or options, submit the document again: with the same "
     "document_id if it has no result, or else with a new one."
 )
+
+
+Credits = Annotated[
+    Decimal,
+    Field(ge=0, le=MAX_CREDITS, decimal_places=3),
+    WithJsonSchema({"type": "number", "minimum": 0, "maximum": float(MAX_CREDITS)}),
+]
 
 
 class RetryRequest(BaseModel):
@@ -60,6 +71,11 @@ class RetryRequest(BaseModel):
         False, description="With `keep_local`, the retry only follows an earlier choice or a switch to local mode."
     )
     only_if_local: bool = Field(False, description="Refuse the retry unless it is local, and keep it local if it is.")
+    quoted_credits: Credits | None = Field(
+        None,
+        description="The `credits` of a quote with `is_guess`. If the job would cost more, it is rejected with the "
+        "reason `above_quote`, or ends truncated if it has bought pages.",
+    )
     mode: str | None = Field(
         None,
         description="The job's own mode. With an admin token, it asks for LlamaParse again after `mode set local`.",
@@ -222,6 +238,7 @@ class JobRetry(Resource):
             deliver=deliver,
             flags=flags,
             settings=self._settings,
+            quoted_price=_quoted_price(fields),
         )
         return Retried(retry, is_repeat=retry.job_id == last.job_id)
 
@@ -265,3 +282,9 @@ def _requested_tier(fields: Fields) -> str | None:
     if len(tiers) > 1:
         raise RequestRejected("tier was given several times with different values. Send it once.")
     return next(iter(tiers), None)
+
+
+def _quoted_price(fields: Fields) -> Millicredits | None:
+    given = [value for name, value in fields if field_name(name) == QUOTED_CREDITS and value != ""]
+    amounts = [validate_object(RetryRequest, {QUOTED_CREDITS: value}).quoted_credits for value in given]
+    return min((Millicredits(int(amount * MILLI)) for amount in amounts if amount is not None), default=None)

@@ -10,6 +10,7 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.errors import NotFound, RequestRejected
+from domain.job.coverage import is_uncounted
 from domain.job.document_extensions import has_document_extension
 from domain.job.local_kinds import has_local_kind
 from domain.job.local_only import has_local_only_tag
@@ -67,6 +68,11 @@ class RetryQuote:
     is_reused: bool = False
 
     @property
+    def is_guess(self) -> bool:
+        """Whether the amount is for a PDF or an image whose pages could not be counted, or not in time."""
+        return self.may_cost_more is MayCostMore.GUESSED
+
+    @property
     def price_notes(self) -> list[str]:
         """What can add to the amount, for people."""
         if not self.is_uploaded:
@@ -89,6 +95,10 @@ class RetryQuoteResponse(AssumedRate):
         "and for the rest of a document that is longer than estimated."
     )
     usd: Number | None = Field(description="The price, in dollars.")
+    is_guess: bool = Field(
+        description="True if the pages of a PDF or an image could not be counted, as on a busy server. "
+        "Send `credits` as the retry's `quoted_credits`, so that it costs no more."
+    )
     price_notes: list[str] = Field(description="What can add to the price, for people.")
     fallback_note: str | None = Field(description="Why the local parser may stand in for LlamaParse, for people.")
     purchase_key: str | None = Field(
@@ -133,6 +143,7 @@ class RetryQuotes(Resource):
             is_reused=quote.is_reused,
             credits=None if quote.amount is None else to_credits(quote.amount),
             usd=None if quote.amount is None else to_usd(quote.amount, prices.usd_per_credit),
+            is_guess=quote.is_guess,
             price_notes=quote.price_notes,
             fallback_note=quote.fallback_note,
             purchase_key=quote.purchase_key,
@@ -233,6 +244,8 @@ def _price(plan: RetryPlan, mode: Mode, prices: Prices, unpaid: PageSet | None) 
     if unpaid is not None and not job.pages_guessed:
         pages = min(pages, len(unpaid))
     may_cost_more = why_job_may_cost_more(job, pages, plan.pages)
+    if may_cost_more is MayCostMore.CONTINUES and is_uncounted(job):
+        may_cost_more = MayCostMore.GUESSED
     if may_cost_more is None and plan.fetches_source:
         may_cost_more = MayCostMore.NEW_FILE
     return RetryQuote(plan, mode, is_uploaded=True, amount=page_plan.amount(pages), may_cost_more=may_cost_more)

@@ -8,6 +8,7 @@ import click
 
 from domain.money.pricing import TIERS
 from domain.money.shared_purchases import mark_duplicates
+from domain.money.upper_bounds import STOPS_AT_GUESS
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice, confirm
 from parsegate.cli.connection import call, connect
@@ -86,8 +87,7 @@ def retry_jobs(
                 if job_ids and not is_all_accepted:
                     sys.exit(1)
                 return
-            if quotes and not yes and sys.stdin.isatty() and not confirm("Retry?"):
-                raise click.Abort
+            _confirm_review(quotes, asks=not yes and sys.stdin.isatty())
             bodies = {job_id: _as_quoted(body, quote) for job_id, quote in quotes.items()}
         if not _retry_all(client, bodies, as_json) or not is_all_accepted:
             sys.exit(1)
@@ -154,6 +154,13 @@ def _print_review(quotes: Mapping[str, Json]) -> None:
     click.echo(_describe_cost(len(quotes), purchases, reused), err=True)
 
 
+def _confirm_review(quotes: Mapping[str, Json], *, asks: bool) -> None:
+    if any(quote.get("is_guess") for quote in quotes.values()):
+        click.echo(STOPS_AT_GUESS, err=True)
+    if quotes and asks and not confirm("Retry?"):
+        raise click.Abort
+
+
 def _describe_price(quote: Json) -> str:
     return "price not known" if quote["credits"] is None else pluralize(quote["credits"], "credit")
 
@@ -181,8 +188,12 @@ def _describe_cost(jobs: int, uploads: Sequence[Json], reused: int) -> str:
 
 
 def _as_quoted(body: Json, quote: Json) -> Json:
-    """A retry that was shown as local must not upload if the mode changes meanwhile."""
-    return {**body, "only_if_local": True} if quote["mode"] == Mode.LOCAL else body
+    """A retry that was shown as local must not upload if the mode changes meanwhile, and a guess must hold."""
+    if quote["mode"] == Mode.LOCAL:
+        return {**body, "only_if_local": True}
+    if quote.get("is_guess"):
+        return {**body, "quoted_credits": quote["credits"]}
+    return body
 
 
 def _retry_all(client: Client, bodies: Mapping[str, Json], as_json: bool) -> bool:

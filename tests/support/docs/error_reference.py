@@ -76,6 +76,7 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
     "endpoint_disabled": "See [Callbacks](../callbacks.md#retries-and-disabled-endpoints).",
     "budget_exhausted": BY_STATUS["402"],
     "over_a_whole_window": "Raise the budget, or use `split`, fewer pages or a cheaper tier.",
+    "above_quote": "Retry the job. Its quote now has the true price.",
     "differs": "See [Go live](../guides/go-live.md).",
 }
 """Advice for reasons that need other advice than their error class's."""
@@ -96,6 +97,7 @@ DESCRIPTIONS: Final[Mapping[str, str]] = {
     "stays_local": "A retry or redo would upload a file that is never uploaded, or the server is in local mode.",
     "field_ignored": "A field that can change the price was sent where it has no effect.",
     "over_a_whole_window": "The document costs more than a budget's entire limit for a day or month.",
+    "above_quote": "A retry costs more than its `quoted_credits`.",
     "event_refused": 'A "003" webhook is invalid. `parsegate webhooks rejected` shows why.',
     "cancelled": "The job was cancelled.",
     "job_has_not_ended": "A running job cannot be deleted.",

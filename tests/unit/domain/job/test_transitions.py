@@ -128,7 +128,7 @@ TABLE = [
     (e.SharingEnded(), dict.fromkeys(SITUATIONS, "")),
     (e.Priced(pricing=PRICING), {"new": ""}),
     (e.PricingFailed(error=ERROR), {"new": "failed"}),
-    (e.PricingFailed(error=RequestRejected("No.", reason="over_a_whole_window")), {"new": "rejected"}),
+    (e.PricingFailed(error=ERROR, pricing=PRICING), {"new": "rejected"}),
     (
         e.Admitted(provenance=Provenance.REAL, reservation=RESERVATION, pricing=PRICING),
         {"new": "reserved :open $reserve"},
