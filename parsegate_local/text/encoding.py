@@ -7,9 +7,9 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Final
 
-import chardet
 import webencodings
-from bs4.dammit import EncodingDetector
+lazy import chardet
+lazy from bs4.dammit import EncodingDetector
 
 from domain.errors import DocumentRefused
 from domain.result.encoding_advice import GUESS_ADVICE

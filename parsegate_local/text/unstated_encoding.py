@@ -5,9 +5,11 @@ from typing import BinaryIO
 from parsegate_local.file_types.file_kind import MAX_TEXT_BYTES, file_kind
 from parsegate_local.file_types.outlook_items import is_outlook_item
 from parsegate_local.file_types.text_kind import text_kind
-from parsegate_local.outlook.reader import read_outlook_item
 from parsegate_local.text.encoding import assume_encoding, declared_encoding, decode_without_guess, source_encoding
-from parsegate_local.text.mail import read_mail
+
+# Every child that counts a text file runs this check, and the mail readers bring the HTML reader with them.
+lazy from parsegate_local.outlook.reader import read_outlook_item
+lazy from parsegate_local.text.mail import read_mail
 
 
 def detect_unstated_encoding(content: BinaryIO, filename: str) -> bool:

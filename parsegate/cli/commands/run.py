@@ -143,7 +143,8 @@ def worker(processes: int, threads: int, queues: str | None, metrics_port: int |
         os.environ.update({**address, "dramatiq_prom_db": metrics_dir})
     os.environ["PYTHONSAFEPATH"] = "1"  # like `-P`, but also applies when Dramatiq restarts after SIGHUP
     # Dramatiq's command line replaces this process and handles forks and signals.
-    os.execv(sys.executable, [sys.executable, "-m", "dramatiq", *arguments])  # noqa: S606 - no shell is wanted
+    command = [sys.executable, "-m", "parsegate.runtime.dramatiq_cli", *arguments]
+    os.execv(sys.executable, command)  # noqa: S606 - no shell is wanted
 
 
 @click.command()
