@@ -4,10 +4,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
-from uuid import UUID
 
 from domain.errors import StoreUnavailable
-from domain.wire.messages import ACTORS, ActorName
+from domain.wire.messages import Message
 
 SAMPLE_INTERVAL: Final = timedelta(seconds=1)
 STALLED_AFTER: Final = timedelta(seconds=30)
@@ -21,7 +20,7 @@ class _Queue:
     since: datetime
     sampled_at: datetime
     depth: int = 0
-    sent: set[tuple[str, tuple[UUID, ...]]] = field(default_factory=set)
+    sent: set[tuple[str, ...]] = field(default_factory=set)
 
 
 class Backlog:
@@ -54,11 +53,19 @@ class Backlog:
             queue.depth = depth
             queue.sampled_at = now
 
-    def should_send(self, actor_name: ActorName, *ids: UUID, now: datetime) -> bool:
+    def should_send(self, message: Message, now: datetime) -> bool:
         """False if the same message is already in a stalled queue. Otherwise record it as sent."""
-        queue = self._queues.setdefault(ACTORS[actor_name].queue, _Queue(now, now))
-        key = (actor_name, ids)
+        queue = self._queues.setdefault(message.queue_name, _Queue(now, now))
+        key = _key_of(message)
         if key in queue.sent and now - queue.since >= STALLED_AFTER:
             return False
         queue.sent.add(key)
         return True
+
+    def forget(self, message: Message) -> None:
+        """Undo `should_send`, because the broker did not take the message."""
+        self._queues[message.queue_name].sent.discard(_key_of(message))
+
+
+def _key_of(message: Message) -> tuple[str, ...]:
+    return message.actor_name, *message.kwargs.values()

@@ -2,7 +2,7 @@
 
 import logging
 from collections.abc import Callable, Container, Mapping, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from random import Random
@@ -29,6 +29,7 @@ from llamaparse.provider import Provider
 from models.admin.runtime_settings import Cached, Exhausted, Flags, read_flags
 from models.db.database import after_commit
 from models.jobs.schedule import count_parsing
+from models.jobs.unsent import resend_soon
 from models.leases import LEASE as LEASE
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.breakers import EndpointStatus, list_breakers
@@ -172,6 +173,8 @@ class Context:
         except StoreUnavailable as error:
             fields = {"actor": message.actor_name, "error": str(error), **message.kwargs}
             log.log(logging.WARNING, "could not enqueue message, the scheduler will retry", **fields)
+            with suppress(StoreUnavailable):
+                resend_soon([message], self.clock())
 
     def after(self, seconds: float) -> datetime:
         """Return the time `seconds` from now."""

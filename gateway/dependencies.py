@@ -5,6 +5,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cached_property
@@ -14,6 +15,7 @@ from uuid import UUID
 import falcon.asgi
 
 from domain.clock import Clock
+from domain.errors import StoreUnavailable
 from domain.job.local_choice import EffectiveMode
 from domain.settings import Mode, Settings
 from domain.wire.messages import ActorName, Message
@@ -27,6 +29,7 @@ from gateway.publishing.publisher import Publisher
 from models.admin.runtime_settings import effective_mode
 from models.db.locations import database_url
 from models.jobs.correlation import labels_of, labels_of_job
+from models.jobs.unsent import resend_soon
 from models.storage.store import Store
 from models.storage.store_status import StoreStatus
 from models.tables import Job
@@ -36,6 +39,8 @@ MAX_INLINE_BYTES: Final = 4 * 1024
 """Requests up to this size are cheap enough to parse on the event loop."""
 PARSE_WAIT_S: Final = 5.0
 """How long a large request waits, in memory, for the same token's other requests to be parsed."""
+RESCHEDULE_WAIT_S: Final = 2.0
+"""How long a response waits for the database after the broker has failed."""
 _READING_BUSY: Final = Problem(
     503, "reading_busy", "Other requests with this token are still being read. Try again shortly."
 )
@@ -120,7 +125,7 @@ class Dependencies:
         return await self.read(req, len(body), lambda: parse_json_body(body))
 
     async def enqueue_job(self, actor_name: ActorName, job: Job, *, delivery_ids: Sequence[UUID] = ()) -> None:
-        """Enqueue a job for an actor. A failure is only logged, because the scheduler retries unfinished jobs.
+        """Enqueue a job for an actor. If that fails, the scheduler does it.
 
         Args:
             delivery_ids: the job's events to enqueue ahead of it.
@@ -130,9 +135,20 @@ class Dependencies:
         messages = [Message.for_actor("notify", now, labels, delivery_id=delivery_id) for delivery_id in delivery_ids]
         messages.append(Message.for_actor(actor_name, now, labels, job_id=job.job_id))
         # They are published in this order but awaited together, so a stalled broker costs one timeout in all.
-        await asyncio.gather(*map(self.publisher.try_publish, messages))
+        were_sent = await asyncio.gather(*map(self.publisher.try_publish, messages))
+        unsent = [message for message, was_sent in zip(messages, were_sent, strict=True) if not was_sent]
+        if unsent:
+            await self.leave_to_scheduler(unsent)
 
     async def enqueue(self, actor_name: ActorName, **ids: UUID) -> None:
         """Like `enqueue_job`, given only ids."""
         labels = await run_in(self.pool, labels_of, ids)
-        await self.publisher.try_publish(Message.for_actor(actor_name, self.host_clock(), labels, **ids))
+        message = Message.for_actor(actor_name, self.host_clock(), labels, **ids)
+        if not await self.publisher.try_publish(message):
+            await self.leave_to_scheduler([message])
+
+    async def leave_to_scheduler(self, unsent: Sequence[Message]) -> None:
+        """Have the scheduler soon replace messages that the broker did not take. If that fails, it does so later."""
+        with suppress(StoreUnavailable, TimeoutError):
+            async with asyncio.timeout(RESCHEDULE_WAIT_S):
+                await run_in(self.pool, lambda: resend_soon(unsent, self.clock()))

@@ -44,6 +44,10 @@ class Lease:
         with writing():
             _SET.run({"changed_at": now}, self.name)
 
+    def expire_at(self, moment: datetime) -> None:
+        """Let the lease end at `moment`."""
+        self.renew(moment - self.duration)
+
     def release(self) -> None:
         """Free the lease."""
         self.renew(_RELEASED)

@@ -1,10 +1,9 @@
 """The scheduler: enqueues work that is due and runs periodic upkeep. Any number of schedulers may run at once."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from threading import Event
 from typing import Final
-from uuid import UUID
 
 from actors.admission.budget_alerts import report_thresholds
 from actors.context import Context, log
@@ -13,10 +12,11 @@ from domain.errors import StoreUnavailable
 from domain.job.engines import Engine
 from domain.job.follow_ups import FollowUpKind
 from domain.job.states import JobState
-from domain.wire.messages import ActorName
+from domain.wire.messages import ActorName, Message
 from models.jobs.idempotency import delete_expired_keys
 from models.jobs.queue import wake_deferred, wake_next
-from models.jobs.schedule import claim_due, has_due_polls, next_due, next_waiting_due, wake_all
+from models.jobs.schedule import Due, claim_due, has_due_polls, next_due, next_waiting_due, wake_all
+from models.jobs.unsent import resend_soon
 from models.leases import ADMISSION_ENQUEUED, LEASE, RECONCILE_ENQUEUED, SCAN_REQUESTED
 from models.money.dollar_limits import apply_current_rate
 from models.recovery.checkpoint import next_scan
@@ -52,7 +52,7 @@ _ACTOR_BY_FOLLOW_UP: Final[Mapping[str, ActorName]] = {
 
 
 def sweep(context: Context, limit: int = BATCH, *, ahead: timedelta = timedelta(), waiting: bool = True) -> int:
-    """Claim and enqueue due work, and return how many items were claimed.
+    """Claim and enqueue due work, and return how many items were claimed, or 0 if the broker took no message.
 
     Args:
         ahead: how early reserved jobs are claimed.
@@ -62,33 +62,60 @@ def sweep(context: Context, limit: int = BATCH, *, ahead: timedelta = timedelta(
     context.backlog.sample(now)
     has_webhooks = context.settings.public_url is not None
     poll_in_batch = has_due_polls(now, BATCH_POLL_THRESHOLD if has_webhooks else BATCH_POLL_THRESHOLD_WITHOUT_WEBHOOKS)
-    if poll_in_batch and RECONCILE_ENQUEUED.acquire(now):
-        _enqueue(context, "reconcile")
+    if poll_in_batch:
+        _enqueue_reconcile(context, now)
     due = claim_due(now, now + LEASE, limit, ahead=ahead, include_polls=not poll_in_batch)
-    for job_id, state, has_file in due.jobs:
-        if state == JobState.RECEIVED:
-            _enqueue(context, "check_budget" if has_file else "fetch_source", job_id=job_id)
-        elif state == JobState.RESERVED:
-            _enqueue(context, "start_parse" if has_file else "upload_file", job_id=job_id)
-        else:
-            _enqueue(context, _ACTOR_BY_STATE[state], job_id=job_id)
-    for job_id in due.settlements:
-        _enqueue(context, "ingest_result", job_id=job_id)
-    for delivery_id in due.deliveries:
-        _enqueue(context, "notify", delivery_id=delivery_id)
-    for document_id in due.erasures:
-        _enqueue(context, "erase_document", document_id=document_id)
-    for job_id, kind in due.follow_ups:
-        _enqueue(context, _ACTOR_BY_FOLLOW_UP[kind], job_id=job_id)
+    is_stuck = _send(context, list(_messages_for(due, now))) == len(due)
     first_waiting = next_waiting_due() if waiting else None
     if first_waiting is not None and first_waiting <= now and ADMISSION_ENQUEUED.acquire(now):
-        _enqueue(context, "check_waiting")
-    return len(due)
+        _send(context, [Message.for_actor("check_waiting", now)])
+    return 0 if is_stuck else len(due)
 
 
-def _enqueue(context: Context, actor_name: ActorName, **ids: UUID) -> None:
-    if context.backlog.should_send(actor_name, *ids.values(), now=context.clock()):
-        context.enqueue(actor_name, **ids)
+def _messages_for(due: Due, now: datetime) -> Iterator[Message]:
+    for job_id, state, has_file in due.jobs:
+        if state == JobState.RECEIVED:
+            yield Message.for_actor("check_budget" if has_file else "fetch_source", now, job_id=job_id)
+        elif state == JobState.RESERVED:
+            yield Message.for_actor("start_parse" if has_file else "upload_file", now, job_id=job_id)
+        else:
+            yield Message.for_actor(_ACTOR_BY_STATE[state], now, job_id=job_id)
+    for job_id in due.settlements:
+        yield Message.for_actor("ingest_result", now, job_id=job_id)
+    for delivery_id in due.deliveries:
+        yield Message.for_actor("notify", now, delivery_id=delivery_id)
+    for document_id in due.erasures:
+        yield Message.for_actor("erase_document", now, document_id=document_id)
+    for job_id, kind in due.follow_ups:
+        yield Message.for_actor(_ACTOR_BY_FOLLOW_UP[kind], now, job_id=job_id)
+
+
+def _enqueue_reconcile(context: Context, now: datetime) -> None:
+    if RECONCILE_ENQUEUED.acquire(now):
+        _send(context, [Message.for_actor("reconcile", now)])
+
+
+def _send(context: Context, messages: Sequence[Message]) -> int:
+    """Send messages, and return how many the broker did not take. Their work is due again soon.
+
+    After a failure, the queue's other messages are not tried, because each could take a whole timeout.
+    """
+    errors: dict[str, str] = {}
+    unsent = []
+    for message in messages:
+        if message.queue_name in errors:
+            unsent.append(message)
+        elif context.backlog.should_send(message, context.clock()):
+            try:
+                context.send(message)
+            except StoreUnavailable as error:
+                context.backlog.forget(message)
+                errors[message.queue_name] = str(error)
+                unsent.append(message)
+    if unsent:
+        log.warning("could not enqueue messages, the scheduler will retry", messages=len(unsent), errors=errors)
+        resend_soon(unsent, context.clock())
+    return len(unsent)
 
 
 def reprice_budgets(context: Context) -> None:
@@ -108,8 +135,7 @@ def schedule_reconciliation(context: Context) -> datetime | None:
         return upcoming.at
     if not SCAN_REQUESTED.acquire(now):
         SCAN_REQUESTED.renew(now)
-    if RECONCILE_ENQUEUED.acquire(now):
-        _enqueue(context, "reconcile")
+    _enqueue_reconcile(context, now)
     return None
 
 

@@ -16,7 +16,7 @@ from gateway.publishing.publisher import SEND_TIMEOUT_S
 
 BEST_EFFORT_TIMEOUT_S: Final = 2.0
 FIRST_WAIT_S: Final = 0.5
-MAX_WAIT_S: Final = 10.0
+MAX_WAIT_S: Final = 5.0
 MAX_OUTSTANDING: Final = 1000
 """Unconfirmed messages. Beyond this, senders wait."""
 RETRY_DELAYS_S: Final = (0.05, 0.2)
@@ -97,7 +97,7 @@ class AmqpPublisher:
         if session is not None:
             await session.close()
 
-    async def try_publish(self, message: Message) -> None:
+    async def try_publish(self, message: Message) -> bool:
         try:
             await self.send(message, min(BEST_EFFORT_TIMEOUT_S, self._confirm_timeout_s))
         except StoreUnavailable as error:
@@ -108,6 +108,8 @@ class AmqpPublisher:
                 job_id=job_id,
                 error=str(error),
             )
+            return False
+        return True
 
     async def send(self, message: Message, timeout_s: float | None = None) -> None:
         timeout_s = timeout_s or self._confirm_timeout_s

@@ -48,8 +48,9 @@ class EmbeddedPublisher:
             await run_in(self._pool, self._persist, job_id, provider_job_id)
         self._enqueue(message)
 
-    async def try_publish(self, message: Message) -> None:
+    async def try_publish(self, message: Message) -> bool:
         self._enqueue(message)
+        return True
 
     def _persist(self, job_id: UUID, provider_job_id: str | None) -> None:
         # The provider sends each webhook once. If the create response was lost and the job list lags, the webhook is

@@ -46,5 +46,5 @@ class Publisher(Protocol):
             StoreUnavailable: the message may not be durable. Sending it again is harmless.
         """
 
-    async def try_publish(self, message: Message) -> None:
-        """Send on a best-effort basis. A failure is only logged, because the scheduler retries unfinished jobs."""
+    async def try_publish(self, message: Message) -> bool:
+        """Send on a best-effort basis. After a failure, log it and return False."""

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Final
 import falcon.asgi
 from pydantic import Field
 
+from domain.errors import StoreUnavailable
 from domain.ids import UUID_TEXT
 from domain.wire.signatures import LC_SIGNATURE_PATTERN, BadSignature, check_lc_format, verify_lc
 from gateway.dependencies import Dependencies
@@ -70,6 +71,12 @@ class LlamaParseWebhook(Resource, public=True):
             self._rejections.record(req, getattr(error, "fault", error.reason), job_id=job_id, body=body)
             raise
         request_id = correlation_id(req)
-        await self._publisher.send(event_message(job_id, event, body, request_id, self._host_clock()))
+        message = event_message(job_id, event, body, request_id, self._host_clock())
+        try:
+            await self._publisher.send(message)
+        except StoreUnavailable:
+            # The provider gives up within seconds, and the job's next poll may be minutes away.
+            await self._dependencies.leave_to_scheduler([message])
+            raise
         log_unknown_names(event, job_id, request_id)
         resp.status = 204

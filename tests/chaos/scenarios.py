@@ -23,6 +23,8 @@ from tests.support.system.processes import Program
 from tests.support.waiting import until
 
 USUAL_S: Final = 30.0
+BROKER_BACK_S: Final = 20.0
+"""Consumers reconnect within eight seconds, and unsent messages are retried every three."""
 RESTARTED_S: Final = 60.0
 """Where a node of RabbitMQ was started again; its own start counts."""
 PROVIDER_S: Final = 60.0
@@ -266,7 +268,7 @@ def two_schedulers(site: Distributed, seconds: float, random: Random) -> FaultRe
 DISTRIBUTED: Final = (
     Scenario("processes killed", kill_processes),
     Scenario("PostgreSQL killed", kill_database),
-    Scenario("RabbitMQ stopped", stop_broker),
+    Scenario("RabbitMQ stopped", stop_broker, BROKER_BACK_S),
     Scenario("RabbitMQ killed", kill_broker, RESTARTED_S),
     Scenario("RabbitMQ's disk full", alarm(("set_disk_free_limit", "900000GB"), ("set_disk_free_limit", "50MB"))),
     Scenario(
@@ -293,6 +295,6 @@ DISTRIBUTED: Final = (
     ),
     Scenario("worker frozen while it pays", freeze_worker(IN_A_PAID_CALL, BEYOND_CALL_S, then_ends=True)),
 )
-LONG: Final = (Scenario("RabbitMQ down for ten minutes", leave_without_broker),)
+LONG: Final = (Scenario("RabbitMQ down for ten minutes", leave_without_broker, BROKER_BACK_S),)
 """For `scripts/chaos` alone; "RabbitMQ stopped" is the same for seconds."""
 EMBEDDED: Final = (Scenario("embedded, killed", kill_everything),)

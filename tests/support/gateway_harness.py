@@ -71,9 +71,10 @@ class RecordingPublisher:
             raise StoreUnavailable("RabbitMQ at secret-host is not connected")
         self.sent.append(message)
 
-    async def try_publish(self, message: Message) -> None:
-        """Record the message."""
+    async def try_publish(self, message: Message) -> bool:
+        """Record the message, and return `ready`."""
         self.enqueued.append(message)
+        return self.ready
 
 
 @dataclass

@@ -266,7 +266,7 @@ def test_outage_fails_fast_and_recovers(broker: RabbitMQ) -> None:
             assert "not connected" in error_text
             assert took_s < 0.5
             with structlog.testing.capture_logs() as lines:
-                await publisher.try_publish(event())
+                assert not await publisher.try_publish(event())
             assert [line["log_level"] for line in lines if line.get("actor")] == ["warning"]
             await asyncio.to_thread(broker.start_app)
             await until(lambda: publisher.ready)
