@@ -23,6 +23,7 @@ class Caveat(Enum):
     OUTDATED_TEXT = auto()
     HIDDEN_TEXT = auto()
     UNREAD_PART = auto()
+    CUT_OFF = auto()
     UNCLOSED_CODE = auto()
     UNREAD_CHAPTER = auto()
     UNREAD_MESSAGE = auto()

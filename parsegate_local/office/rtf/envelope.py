@@ -5,16 +5,19 @@ from typing import Final
 
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.file_types.file_kind import detect_bomless_utf16, marked_encoding
-from parsegate_local.office.rtf.fonts import escaped, group_end
+from parsegate_local.office.rtf.fonts import escaped
+from parsegate_local.office.rtf.groups import find_group_end
 
 _START: Final = b"{\\rtf"
 _NOT_ASCII: Final = re.compile("[^\0-\x7f\udc80-\udcff]+")
 """Except the bytes that could not be decoded, which stay in the document's own encoding."""
 _COMMON_WORD: Final = re.compile(rb"\\(?:pard?|plain|line|tab|cell|fs[0-9]+)(?![a-z])")
 """Control words that come with most text, and that other bytes seldom form by chance."""
+_GROUP_START: Final = re.compile(rb"\{\\[a-z*]")
 _PADDING: Final = b" \t\r\n\0\x1a"
 _CONTROL: Final = re.compile(rb"[\0-\x08\x0e-\x1f]")
 _LETTER_OR_DIGIT: Final = re.compile(rb"[0-9A-Za-z\x80-\xff]")
+_CUT_OFF_WARNING: Final = "The RTF document is cut off, so the end of its text may be missing. Get a new copy."
 
 
 def rtf_document(data: bytes) -> bytes:
@@ -22,7 +25,10 @@ def rtf_document(data: bytes) -> bytes:
     if not data.startswith(_START):
         data = _as_ascii(data)
     start = data.index(_START)
-    end = group_end(data, start + 1)
+    end = find_group_end(data, start + 1)
+    if end is None or _breaks_off(data[end:]):
+        end = len(data)
+        note_caveat(Caveat.CUT_OFF, _CUT_OFF_WARNING)
     rest = data[end:].rstrip(_PADDING)
     # Some programs write a brace too many, and then go on with the document.
     if rest.endswith(b"}") or _COMMON_WORD.search(rest):
@@ -34,6 +40,13 @@ def rtf_document(data: bytes) -> bytes:
             Caveat.UNREAD_PART, "Text outside the RTF document's braces was left out. Open the file in a text editor."
         )
     return data[start:end]
+
+
+def _breaks_off(rest: bytes) -> bool:
+    """Whether a document goes on after a brace too many, and ends amid its markup."""
+    goes_on = _is_text(rest) and _GROUP_START.search(rest) is not None
+    after_last_brace = rest.rpartition(b"}")[2]
+    return goes_on and b"\\" in after_last_brace
 
 
 def _is_text(data: bytes) -> bool:

@@ -1,12 +1,11 @@
 """Finds the symbol fonts of an RTF document, and decodes the text in them."""
 
 import re
-from collections.abc import Iterator
 from typing import Final
 
+from parsegate_local.office.rtf.groups import group_end, outside_groups
 from parsegate_local.writing.symbol_fonts import decode_symbols, is_symbol_font
 
-_BRACE: Final = re.compile(rb"[{}](?<![^\\]\\.)", re.S)
 _FONT_NUMBER: Final = re.compile(rb"\\f([0-9]{1,10})")
 _NOT_IN_NAME: Final = re.compile(rb"\{\\\*[^{}]*\}|\\[a-z]+-?[0-9]* ?|[{}\r\n]")
 _DEFINITION: Final = re.compile(rb"\{(?:\\\*)?\\(?:fonttbl|stylesheet|listtable|listoverridetable|listtext|pntext)")
@@ -67,22 +66,3 @@ def escaped(characters: str) -> bytes:
     """Write characters as RTF, whatever the font's encoding."""
     units = memoryview(characters.encode("utf-16", errors="surrogatepass")).cast("h")[1:]  # after the byte order mark
     return b"".join(rb"{\uc0\u%d }" % unit for unit in units)
-
-
-def outside_groups(data: bytes, opening: re.Pattern[bytes]) -> Iterator[bytes]:
-    """Yield the parts of a document between the groups that begin with `opening`."""
-    position = 0
-    while group := opening.search(data, position):
-        yield data[position : group.start()]
-        position = group_end(data, group.end())
-    yield data[position:]
-
-
-def group_end(data: bytes, position: int) -> int:
-    """Return the end of the group that a position is in."""
-    depth = 1
-    for brace in _BRACE.finditer(data, position):
-        depth += 1 if brace[0] == b"{" else -1
-        if depth == 0:
-            return brace.end()
-    return len(data)

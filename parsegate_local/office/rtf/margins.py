@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from parsegate_local.office.rtf.fonts import group_end, outside_groups
+from parsegate_local.office.rtf.groups import group_end, outside_groups
 
 _GROUP: Final = rb"\{(?<!\\\{)\s*+(?:\\\*\s*+)?\\%b(?![a-z]) ?"
 _TABLES: Final = re.compile(_GROUP % rb"(?:fonttbl|stylesheet)")

@@ -64,3 +64,29 @@ def test_a_brace_too_many_or_too_few_loses_no_text(content):
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_a_document_that_was_saved_as_unicode_text_is_read(encoding):
     assert parse(r"{\rtf1\ansi Caf\'e9 in Łódź\par}".encode(encoding), "a.rtf").text == "Café in Łódź"
+
+
+def test_a_document_that_ends_anywhere_before_its_last_brace_gets_a_warning():
+    start = rb"{\rtf1\ansi The tenant may"
+    rest = rb" {\b sublet} the caf\'e9 \{B\}\\{\*\blob\bin2 }}}\par}"
+    for length in range(len(rest)):
+        parsed = parse(start + rest[:length], "a.rtf")
+        assert parsed.text.startswith("The tenant may")
+        assert ["cut off" in warning for warning in parsed.warnings] == [True]
+
+
+@pytest.mark.parametrize(
+    "content",
+    [MEMO[:-5] + bytes(5), rb"{\rtf1{\b The lift}} is {\i out}\i0  of order."],
+    ids=["filled with zeros", "after a brace too many"],
+)
+def test_other_documents_without_their_end_get_the_warning_too(content):
+    parsed = parse(content, "a.rtf")
+    assert parsed.text == "The lift is out of order."
+    assert ["cut off" in warning for warning in parsed.warnings] == [True]
+
+
+@pytest.mark.parametrize("inner", [rb"\{", rb"\\\{", rb"{\\}", rb"{\*\blob\bin3 {{{}", rb"{\*\blob\bin1 \}"])
+def test_a_brace_in_text_or_in_binary_data_opens_no_group(inner):
+    parsed = parse(rb"{\rtf1 One %b two}" % inner, "a.rtf")
+    assert (parsed.text[-3:], parsed.warnings) == ("two", ())
