@@ -10,6 +10,7 @@ from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.reader import translated_errors
+from parsegate_local.office.rtf.groups import find_group_end
 from parsegate_local.office.rtf.reader import read_rtf
 from parsegate_local.outlook.code_pages import charset_of
 from parsegate_local.outlook.properties import Properties, Tag
@@ -18,21 +19,40 @@ from parsegate_local.web.reader import html_page
 from parsegate_local.writing.clean_text import clean
 from parsegate_local.writing.plain_text import text_page
 
+_NATIVE_TEXT: Final = 1
+_NATIVE_RTF: Final = 2
 _NATIVE_HTML: Final = 3
-"""The value of `Tag.NATIVE_BODY` if the other bodies were made from the HTML."""
+"""The values of `Tag.NATIVE_BODY`, which names the body that the others were made from. They may be out of date."""
 _UTF8_CODE_PAGE: Final = 65001
+_RTF_HEADER_BYTES: Final = 16
+_COMPRESSION: Final = slice(8, 12)
+_UNCOMPRESSED: Final = b"MELA"
 
 
 def read_body(item: Properties) -> ParsedPage:
-    """Return the richest body that has text. Raises `DocumentRefused` if it exceeds a limit."""
+    """Return the body in which the item was written, or else the richest one that has text.
+
+    Raises:
+        DocumentRefused: the body exceeds a limit.
+    """
+    if item.number(Tag.NATIVE_BODY) == _NATIVE_TEXT and (body := _plain_text(item)).text.strip():
+        return body
     rtf = _decompress(item.binary(Tag.RTF_BODY))
     readers = [partial(_html, item), partial(_rtf, rtf)]
-    is_written_as_rtf = _is_ordinary_rtf(rtf) and item.number(Tag.NATIVE_BODY) != _NATIVE_HTML
-    for read in reversed(readers) if is_written_as_rtf else readers:
+    for read in reversed(readers) if _prefers_rtf(item, rtf) else readers:
         body = read()
         if body.text.strip():
             return body
     return _plain_text(item)
+
+
+def _prefers_rtf(item: Properties, rtf: bytes) -> bool:
+    """Whether the RTF is nearer than the HTML to what was written."""
+    native = item.number(Tag.NATIVE_BODY)
+    if native in {_NATIVE_RTF, _NATIVE_HTML}:
+        return native == _NATIVE_RTF
+    wraps_text = bool(rtf) and ottertf.detect_content_type(rtf) is ottertf.ContentType.TEXT
+    return _is_ordinary_rtf(rtf) or (wraps_text and item.flag(Tag.IS_RTF_IN_SYNC))
 
 
 def _plain_text(item: Properties) -> ParsedPage:
@@ -52,6 +72,8 @@ def _decompress(stored: bytes) -> bytes:
     """Return the RTF, or no bytes if it is missing or damaged."""
     if not stored:
         return b""
+    if stored[_COMPRESSION] == _UNCOMPRESSED:  # The library checks the checksum, which [MS-OXRTFCP] says to ignore.
+        return stored[_RTF_HEADER_BYTES:].rstrip(b"\0")
     try:
         return bytes(compressed_rtf.decompress(stored)).rstrip(b"\0")
     except MemoryError:
@@ -79,6 +101,8 @@ def _rtf(rtf: bytes) -> ParsedPage:
 
 def _wrapped_body(rtf: bytes) -> ParsedPage:
     inner = ottertf.deencapsulate(rtf)
+    if find_group_end(rtf, rtf.find(b"{") + 1) is None:  # it is cut off
+        _note_unread_rtf()
     body = text_page(1, clean(inner.body)) if inner.html is None else html_page(inner.html, is_mail=True)
     has_invalid_bytes = any(found.code == ottertf.DiagnosticCode.UNDECODABLE_BYTES for found in inner.diagnostics)
     if has_invalid_bytes and "\ufffd" in body.text:

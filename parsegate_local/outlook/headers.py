@@ -26,7 +26,12 @@ def read_headers(item: Properties) -> list[tuple[str, str]]:
     if "@" not in author:
         author = _stored_author(item) or author
     date = received.get("date") or _stored_date(item)
-    return [("From", author), *_recipients(item), ("Date", date), ("Subject", item.line(Tag.SUBJECT))]
+    return [("From", author), *_recipients(item), ("Date", date), ("Subject", _subject(item))]
+
+
+def _subject(item: Properties) -> str:
+    """Return the subject. Some files have only its two parts: a prefix such as "RE:", and the normalized rest."""
+    return item.line(Tag.SUBJECT) or f"{item.line(Tag.SUBJECT_PREFIX)} {item.line(Tag.NORMALIZED_SUBJECT)}".strip()
 
 
 def _internet_headers(item: Properties) -> dict[str, str]:

@@ -41,6 +41,8 @@ WRAPPED_TABLE = (
     r"{\rtf1\ansi\ansicpg1252\fromhtml1{\fonttbl}{\*\htmltag <table><tr><th>}Flat{\*\htmltag <th>}Rent"
     r"\htmlrtf only for RTF\htmlrtf0 {\*\htmltag <tr><td>}S\'fcd{\*\htmltag <td>}450{\*\htmltag </table>}}"
 )
+WRAPPED_TEXT = r"{\rtf1\ansi\ansicpg1252\fromtext{\fonttbl}The rent is 450 \'80.}"
+NATIVE_BODY, IS_RTF_IN_SYNC, SUBJECT_PREFIX, NORMALIZED_SUBJECT = 0x1016, 0x0E1F, 0x003D, 0x0E1D
 INTERNET_CODE_PAGE, LOCALE, MESSAGE_CODE_PAGE = 0x3FDE, 0x3FF1, 0x3FFD
 START, END, ALL_DAY, ZONE = 0x820D, 0x820E, 0x8215, 0x825E
 
@@ -89,13 +91,51 @@ def test_a_received_mail_keeps_the_sender_and_the_date_that_it_came_with():
         {HTML: TABLE.encode("cp850"), INTERNET_CODE_PAGE: 850},
         {RTF: rtf(RTF_TABLE)},
         {RTF: rtf(RTF_TABLE), HTML: "<p>An earlier version"},
-        {RTF: rtf(r"{\rtf1 Converted}"), HTML: TABLE, 0x1016: 3},
+        {RTF: rtf(r"{\rtf1 Converted}"), HTML: TABLE, NATIVE_BODY: 3},
         {RTF: rtf(WRAPPED_TABLE)},
     ],
     ids=["html", "8-bit html", "rtf", "rtf beside html", "html beside rtf", "html in rtf"],
 )
 def test_a_formatted_body_keeps_its_table(body):
     assert read(body).markdown.endswith("Rent\n\n| Flat | Rent |\n| --- | --- |\n| Süd | 450 |")
+
+
+@pytest.mark.parametrize(
+    "bodies",
+    [
+        {NATIVE_BODY: 1, HTML: "<p>An earlier version"},
+        {NATIVE_BODY: 1, RTF: rtf(r"{\rtf1 An earlier version}")},
+        {NATIVE_BODY: 1, RTF: rtf(RTF_TABLE)[:-9]},
+        {NATIVE_BODY: 1, TEXT: " ", HTML: f"<p>{BODY}"},
+        {NATIVE_BODY: 2, RTF: rtf(WRAPPED_TEXT), HTML: "<p>An earlier version"},
+        {IS_RTF_IN_SYNC: True, RTF: rtf(WRAPPED_TEXT), HTML: "<p>An earlier version"},
+    ],
+    ids=["beside html", "beside rtf", "beside damaged rtf", "blank", "native rtf", "rtf in sync"],
+)
+def test_the_body_in_which_a_mail_was_written_wins_unless_it_is_blank(bodies):
+    assert read(bodies).text == f"{HEADERS}\n\n{BODY}"
+
+
+@pytest.mark.parametrize(
+    ("parts", "subject"),
+    [
+        ({SUBJECT: None, NORMALIZED_SUBJECT: "Rent"}, "Rent"),
+        ({SUBJECT: "", SUBJECT_PREFIX: "RE: ", NORMALIZED_SUBJECT: "Rent"}, "RE: Rent"),
+        ({SUBJECT: "AW: Rent", NORMALIZED_SUBJECT: "Rent"}, "AW: Rent"),
+    ],
+)
+def test_a_missing_subject_is_made_from_its_parts(parts, subject):
+    assert f"\nSubject: {subject}\n" in read(parts).text
+
+
+def uncompressed(source):
+    return struct.pack("<II4sI", len(source) + 12, len(source), b"MELA", 0x1234_5678) + source.encode()
+
+
+@pytest.mark.parametrize("source", [RTF_TABLE, WRAPPED_TABLE], ids=["rtf", "html in rtf"])
+def test_the_checksum_of_uncompressed_rtf_is_ignored_but_a_missing_end_is_not(source):
+    assert read({RTF: uncompressed(source)}).markdown.endswith("| Süd | 450 |")
+    assert len(parse(msg({RTF: uncompressed(source)[:-20]}), "a.msg").warnings) == 1
 
 
 def test_damaged_rtf_leaves_the_plain_text_and_a_warning():
