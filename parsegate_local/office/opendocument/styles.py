@@ -14,6 +14,7 @@ from parsegate_local.writing.symbol_fonts import decode_symbols, is_symbol_font
 
 _FAMILIES: Final = {"p": "paragraph", "h": "paragraph", "span": "text", "table-cell": "table-cell", "table": "table"}
 _TEXT_ELEMENTS: Final = frozenset({"p", "h", "span", "a"})
+_SPAN_HOLDERS: Final = _TEXT_ELEMENTS | {"meta", "ruby", "ruby-base"}
 _OWN_FORMATTING: Final = frozenset({"note", "frame", "custom-shape"})
 """Their content does not inherit from the text around them."""
 _PERCENTAGE: Final = re.compile(r"(-?[0-9]+(?:\.[0-9]+)?)%")
@@ -36,6 +37,8 @@ def apply_styles(root: Element, stylesheets: Sequence[Element]) -> None:
         if _is_hidden(element, name, properties):
             element.text = None
             element[:] = []
+        elif name in _SPAN_HOLDERS and properties.get("display") == "none":
+            _keep_shown_spans(element, styles)
         elif name in _TEXT_ELEMENTS:
             marks = Marks(_script(properties), properties.get("text-line-through-style", "none") != "none")
             font = properties.get(_FONT, "")
@@ -47,6 +50,18 @@ def apply_styles(root: Element, stylesheets: Sequence[Element]) -> None:
         elif name == "table-cell" and styles.has_colour_for_sign(properties):
             add_minus(element)
         stack.extend((inner, properties) for inner in element)
+
+
+def _keep_shown_spans(element: Element, styles: _Styles) -> None:
+    """Empty a hidden text, except for the spans whose own style shows them, and the elements around those."""
+
+    def is_shown(inner: Element) -> bool:
+        return styles.of(inner).get("display", "none") != "none"
+
+    element.text = None
+    element[:] = [inner for inner in element if local_name(inner) in _SPAN_HOLDERS and any(map(is_shown, inner.iter()))]
+    for inner in element:
+        inner.tail = None
 
 
 def _shown(text: str | None, font: str, marks: Marks) -> str:
@@ -130,6 +145,7 @@ class _Styles:
 
 
 def _is_hidden(element: Element, name: str, properties: _Properties) -> bool:
+    """Whether nothing in an element is shown, whatever the styles within it are."""
     match name:
         case "table":
             return properties.get("display") == "false"
@@ -141,9 +157,9 @@ def _is_hidden(element: Element, name: str, properties: _Properties) -> bool:
             return True
         case "hidden-text":
             return attribute(element, "is-hidden") != "false"
-        case "p" | "h" if attribute(child(element, "hidden-paragraph"), "is-hidden") == "true":
-            return True
-    return name in _TEXT_ELEMENTS and properties.get("display") == "none"
+        case "p" | "h":
+            return attribute(child(element, "hidden-paragraph"), "is-hidden") == "true"
+    return False
 
 
 def _script(properties: _Properties) -> Script:

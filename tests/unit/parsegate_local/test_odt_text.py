@@ -108,3 +108,28 @@ def test_a_deletion_joins_paragraphs_and_removes_items():
 def test_a_deletion_across_cells_keeps_the_columns():
     rows = [p(f"a{START}b"), p("c"), p(f"d{END}e")], [p("1"), p("2"), p("3")]
     assert lines(tracked("deletion"), table(*rows)) == ["a\t\te", "1\t2\t3"]
+
+
+@pytest.mark.parametrize(
+    "shown",
+    [
+        '<text:span text:style-name="Shown">12 <text:span>adults</text:span></text:span>',
+        '<text:span>or <text:span text:style-name="Shown">12 adults</text:span> more</text:span>',
+        '<text:meta>or <text:span text:style-name="Shown">12 adults</text:span></text:meta>',
+        '<text:span text:style-name="Shown">12 <text:span text:style-name="Hidden">13 </text:span>adults</text:span>',
+    ],
+)
+def test_a_span_that_is_shown_within_hidden_text_is_kept(shown):
+    styles = "".join(
+        f'<style:style style:name="{name}" style:family="{family}"><style:text-properties text:display="{display}"/>'
+        "</style:style>"
+        for name, family, display in [
+            ("Help", "paragraph", "none"),
+            ("Hidden", "text", "none"),
+            ("Shown", "text", "true"),
+        ]
+    )
+    note = "<text:note><text:note-body><text:p>Ask</text:p></text:note-body></text:note>"
+    body = f'<text:p text:style-name="Help">Fill in <text:date>May</text:date>{note}: {shown} at most</text:p>'
+    content = opendocument("text", p("Guests") + body, f"<office:automatic-styles>{styles}</office:automatic-styles>")
+    assert parse(content, "a.odt").text == "Guests\n12 adults"
