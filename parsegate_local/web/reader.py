@@ -78,7 +78,7 @@ def html_page(
     expand_inner_pages(soup)
     formulas = Formulas(soup)
     has_formulas = formulas.take_out()
-    apply_styles(soup, files, is_mail=is_mail, marks_emphasis=is_chapter)
+    apply_styles(soup, files, is_mail=is_mail, is_chapter=is_chapter)
     formulas.write()
     check_table_sizes(soup)
     _drop_unsafe_attributes(soup)

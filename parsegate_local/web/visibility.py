@@ -20,6 +20,7 @@ from parsegate_local.web.fields import write_field
 from parsegate_local.web.gaps import Gaps
 from parsegate_local.web.linked_files import LinkedFiles
 from parsegate_local.web.lists import apply_list_style
+from parsegate_local.web.notes import Notes, find_notes
 from parsegate_local.web.soup import (
     BLOCK_TAGS,
     CELL_TAGS,
@@ -66,20 +67,23 @@ class _Inherited:
     has_size: bool = True
     symbol_font: str = ""
     is_flex: bool = False
+    shows_only_notes: bool = False
+    """The element is hidden, but there are notes within it."""
 
     @property
     def shows_text(self) -> bool:
-        return self.is_visible and self.has_size and (self.colour is None or self.colour != self.background)
+        has_contrast = self.colour is None or self.colour != self.background
+        return self.is_visible and self.has_size and has_contrast and not self.shows_only_notes
 
 
-def apply_styles(soup: BeautifulSoup, files: LinkedFiles, *, is_mail: bool, marks_emphasis: bool) -> None:
-    """Change a page in place. With `marks_emphasis`, text that only a style makes bold or italic is marked too."""
+def apply_styles(soup: BeautifulSoup, files: LinkedFiles, *, is_mail: bool, is_chapter: bool) -> None:
+    """Change a page in place. In a book's chapter, hidden notes stay, and emphasis from a style is marked too."""
     gaps = Gaps()
     underlines = Underlines()
     stylesheet = Stylesheet(soup, files)
     fading = FadingText(soup, stylesheet)
     # Selectors look at an element's neighbours, so all are matched before the first change.
-    for tag, properties, outer, inherited in list(_styled_tags(soup, stylesheet, marks_emphasis=marks_emphasis)):
+    for tag, properties, outer, inherited in list(_styled_tags(soup, stylesheet, is_chapter=is_chapter)):
         _count_text(fading, tag, properties, inherited)
         if inherited is None:
             _hide(tag)
@@ -113,20 +117,28 @@ def _own_text(tag: Tag) -> str:
 
 
 def _styled_tags(
-    page: Tag, stylesheet: Stylesheet, *, marks_emphasis: bool
+    page: Tag, stylesheet: Stylesheet, *, is_chapter: bool
 ) -> Iterator[tuple[Tag, dict[str, str], _Inherited, _Inherited | None]]:
     """Yield each element, its properties, what it inherits, and what it passes on, which is None if it is hidden."""
+    notes = find_notes(page) if is_chapter else Notes()
     stack = [(page, stylesheet, _Inherited(Marks(), None, _WHITE))]
     while stack:
         tag, stylesheet, outer = stack.pop()
         if tag.name == INNER_PAGE_TAG:
             stylesheet = Stylesheet(tag)
         properties = stylesheet.properties(tag)
-        if tag.name in READING_TAGS or (_is_hidden(tag, properties) and _can_be_hidden(tag)):
+        is_hidden = outer.shows_only_notes or (_is_hidden(tag, properties) and _can_be_hidden(tag))
+        if id(tag) in notes.elements and (is_hidden or not _inherit(tag, properties, outer).shows_text):
+            properties = {"display": "block"}  # a reader shows it in a window of its own
+            outer = _Inherited(Marks(), None, None)
+        elif is_hidden and id(tag) in notes.holders:
+            outer = replace(outer, shows_only_notes=True)
+        elif is_hidden or tag.name in READING_TAGS:
             yield tag, properties, outer, None
-        elif tag.name not in _UNMARKED or tag.has_attr(LATEX):
+            continue
+        if tag.name not in _UNMARKED or tag.has_attr(LATEX):
             inherited = _inherit(tag, properties, outer)
-            if marks_emphasis:
+            if is_chapter:
                 inherited = replace(inherited, marks=_with_emphasis(inherited.marks, tag, properties, outer.marks))
             if not stylesheet.knows_colours and inherited.background is not None:
                 inherited = replace(inherited, colour=None, background=None)
@@ -221,7 +233,8 @@ def _inherit(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> _Inh
     colour = _colour(tag, properties, outer)
     background = _background(tag, properties, outer)
     font = _symbol_font(tag, properties, outer)
-    return _Inherited(marks, colour, background, is_visible, has_size, font, "flex" in properties.get("display", ""))
+    is_flex = "flex" in properties.get("display", "")
+    return _Inherited(marks, colour, background, is_visible, has_size, font, is_flex, outer.shows_only_notes)
 
 
 def _with_emphasis(marks: Marks, tag: Tag, properties: Mapping[str, str], outer: Marks) -> Marks:

@@ -2,13 +2,14 @@
 
 import re
 import sys
-from collections.abc import Iterable
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from bs4.element import Tag
 
 from parsegate_local.web.css.declarations import OPAQUE, without_comments
 from parsegate_local.web.css.media import Applies, media_applies
+from parsegate_local.web.css.namespaces import PagePrefixes, read_declaration
 from parsegate_local.web.css.selectors import split_selectors
 from parsegate_local.web.linked_files import LinkedFiles
 
@@ -53,7 +54,7 @@ class Sheets:
         has_animations: a sheet has key frames or a transition.
     """
 
-    def __init__(self, tags: Iterable[Tag], files: LinkedFiles) -> None:
+    def __init__(self, tags: Sequence[Tag], files: LinkedFiles) -> None:
         self.blocks: list[tuple[Scope, str]] = []
         self.has_links = False
         self.is_incomplete = False
@@ -62,6 +63,7 @@ class Sheets:
         self._repeated_characters = 0
         self._importing: list[str] = []
         self._layers: dict[tuple[tuple[int, ...], str], int] = {}
+        self._prefixes = PagePrefixes(tags)
         preferred_title = ""
         for tag in filter(_is_sheet, tags):
             title = str(tag.get("title", ""))
@@ -99,6 +101,7 @@ class Sheets:
         self.has_animations |= "keyframes" in css or "transition" in css
         scopes = [outermost]
         declarations: list[str] = []
+        namespaces: dict[str, str] = {}
         may_import = True
         understood = Applies.YES
         for statement in _STATEMENT.finditer(_WRAPPER.sub("", without_comments(css))):
@@ -107,7 +110,7 @@ class Sheets:
                 understood = Applies.MAYBE
             scope = scopes[-1] if understood is Applies.YES else scopes[-1].only_if(understood)
             if end != "{" and text.startswith("@"):
-                self._read_at_statement(text, scope, files, may_import=may_import)
+                self._read_at_statement(text, scope, files, namespaces, may_import=may_import)
             elif end != "{":
                 declarations.append(text)
             if end == ";":
@@ -116,7 +119,8 @@ class Sheets:
                 self.blocks.append((scope, ";".join(declarations)))
             if end == "{":
                 follows_stray_text = bool(declarations) and not scope.selectors
-                scopes.append(self._enter(text, scope.only_if(Applies.MAYBE) if follows_stray_text else scope))
+                prelude = self._prefixes.rewrite(text, namespaces)
+                scopes.append(self._enter(prelude, scope.only_if(Applies.MAYBE) if follows_stray_text else scope))
                 may_import = False
             elif len(scopes) > 1:
                 scopes.pop()
@@ -124,11 +128,16 @@ class Sheets:
                 continue  # a stray brace spoils the next rule, as a stray semicolon does
             declarations = []
 
-    def _read_at_statement(self, text: str, scope: Scope, files: LinkedFiles, *, may_import: bool) -> None:
+    def _read_at_statement(
+        self, text: str, scope: Scope, files: LinkedFiles, namespaces: dict[str, str], *, may_import: bool
+    ) -> None:
+        """Apply a rule without a block. A namespace is added to `namespaces`, which holds for one sheet."""
         keyword, arguments = _split_at_rule(text)
         if keyword == "layer":
             for name in arguments.split(","):
                 self._layer(name.strip(), scope)
+        elif keyword == "namespace":
+            namespaces.update(read_declaration(arguments))
         elif keyword == "import" and may_import and (imported := _IMPORT.match(arguments)):
             link, conditions = imported.groups()
             applies = Applies.MAYBE if conditions.startswith("layer") else media_applies(conditions)
