@@ -32,6 +32,7 @@ from parsegate_local.file_types.archives import (
 )
 from parsegate_local.file_types.file_kind import file_size
 from parsegate_local.file_types.text_kind import TextKind
+from parsegate_local.office.binary.early_versions import SIGNATURE_BYTES, reject_early_file, reject_early_word
 from parsegate_local.office.binary.formats import repair_xlsb_formats
 from parsegate_local.office.binary.pictures import has_large_picture
 from parsegate_local.office.binary.prepare import prepare_old_format
@@ -69,10 +70,10 @@ def read_office(
     """Read a document whose kind is an Office format, RTF or unknown. Its content decides the format.
 
     Raises:
-        DocumentRefused: UNSUPPORTED_FILE_TYPE (another type, damaged or encrypted) or DOCUMENT_TOO_LARGE.
+        DocumentRefused: UNSUPPORTED_FILE_TYPE (another type, too old, damaged or encrypted) or DOCUMENT_TOO_LARGE.
     """
     content.seek(0)
-    head = content.read(2)
+    head = content.read(SIGNATURE_BYTES)
     with translated_errors():
         if kind == "flat_office":
             package = load_flat_package(read_all(content))
@@ -81,10 +82,11 @@ def read_office(
             pages = [read_rtf(_read_bytes(content))]
         elif kind == "old_office":
             pages = _read_compound_file(_read_bytes(content))
-        elif head == b"PK":
+        elif head.startswith(b"PK"):
             package = load_package(content, kind)
             return _read_package(package, detect_format(package, kind), select_pages)
         else:
+            reject_early_file(head)
             raise broken_archive_error() if is_named_office else _unsupported_error()
         return list(_select(pages, select_pages).values())
 
@@ -183,6 +185,7 @@ def _read_compound_file(data: bytes) -> list[ParsedPage]:
 
 def _read_old_format(data: bytes, format_name: Format) -> list[ParsedPage]:
     if format_name == "doc":
+        reject_early_word(data)
         return [read_doc(data)]
     return _read_whole(prepare_old_format(data, format_name), format_name)
 
