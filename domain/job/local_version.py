@@ -12,7 +12,7 @@ from domain.job.submission import extension
 
 FIRST_LOCAL_VERSION: Final = 1
 """That of the results which were stored before versions were."""
-LOCAL_VERSION: Final = 17
+LOCAL_VERSION: Final = 18
 """Raise it in every release that corrects the local parser or the page classifier, so that a retry can renew a result.
 
 Enter it in `LAST_CHANGED`, and in ``docs/upgrade.md``, only for the kinds of file in which the fault was common.
@@ -24,6 +24,8 @@ class FileGroup(Enum):
 
     PDF_OR_IMAGE = auto()
     DOCX_OR_SLIDES = auto()
+    PPT = auto()
+    """The presentations of PowerPoint 97-2003, which `DOCX_OR_SLIDES` does not include."""
     OTHER_OFFICE = auto()
     """DOC, ODT, RTF, and the documents and workbooks that are one XML file."""
     WEB_OR_MAIL = auto()
@@ -34,6 +36,7 @@ class FileGroup(Enum):
 LAST_CHANGED: Final[Mapping[FileGroup, int]] = {
     FileGroup.PDF_OR_IMAGE: 14,
     FileGroup.DOCX_OR_SLIDES: 14,
+    FileGroup.PPT: 18,
     FileGroup.OTHER_OFFICE: 17,
     FileGroup.WEB_OR_MAIL: 17,
     # No later, because another guess of a legacy encoding could replace a table that is right with one that is not.
@@ -46,13 +49,14 @@ A change for rare cases is left out, because it would renew every result. ``CHAN
 
 _EXTENSIONS: Final[Mapping[FileGroup, str]] = {
     FileGroup.PDF_OR_IMAGE: "bmp gif heic heif jpeg jpg pdf png tif tiff webp",
-    FileGroup.DOCX_OR_SLIDES: "docm docx dotm dotx odp pot potm potx pps ppsx ppt pptm pptx",
+    FileGroup.DOCX_OR_SLIDES: "docm docx dotm dotx odp potm potx ppsx pptm pptx",
+    FileGroup.PPT: "pot pps ppt",
     FileGroup.OTHER_OFFICE: "doc dot fodp fods fodt odt ott rtf xml",
     FileGroup.WEB_OR_MAIL: "eml epub htm html mbox mht mhtml msg xhtml",
     FileGroup.OTHER: "csv markdown md ods tsv txt xls xlsb xlsm xlsx",
 }
 _GROUP_BY_EXTENSION: Final = {name: group for group, names in _EXTENSIONS.items() for name in names.split()}
-_KNOWN_BY_NAME: Final = frozenset({FileGroup.OTHER_OFFICE, FileGroup.WEB_OR_MAIL})
+_KNOWN_BY_NAME: Final = frozenset({FileGroup.PPT, FileGroup.OTHER_OFFICE, FileGroup.WEB_OR_MAIL})
 """A count does not set all of their files apart. For example, a mail can count as text, and a DOC file as DOCX."""
 
 

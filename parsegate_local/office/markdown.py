@@ -6,6 +6,7 @@ Anydoc's own renderer takes only whole documents, and has no plain text.
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 from itertools import groupby, zip_longest
 from typing import Final
@@ -53,9 +54,16 @@ _ROMAN: Final = (
 _MAX_ROMAN: Final = 3999
 
 
+@dataclass(frozen=True)
+class CellTable:
+    """A table that anydoc does not recognize, with the blocks of each cell. anydoc's own classes cannot be created."""
+
+    rows: list[list[list[Block]]]
+
+
 def render_page(
     number: int,
-    blocks: Sequence[Block],
+    blocks: Sequence[Block | CellTable],
     notes: Sequence[Note] = (),
     note_labels: Mapping[str, str] | None = None,
     *,
@@ -111,7 +119,7 @@ class _Renderer:
         self._cited: list[Note] = []
         self.has_images = False
 
-    def page(self, blocks: Sequence[Block], title: Block | None) -> str:
+    def page(self, blocks: Sequence[Block | CellTable], title: Block | None) -> str:
         parts = [self._heading(title, 1) if title else "", self.blocks(blocks), *self.cited_notes()]
         return self._separator.join(filter(None, parts))
 
@@ -123,7 +131,7 @@ class _Renderer:
             parts.append(f"{mark}: {_indent(body, 4)}" if self._markdown else f"{mark} {body}")
         return parts
 
-    def blocks(self, blocks: Sequence[Block], separator: str | None = None) -> str:
+    def blocks(self, blocks: Sequence[Block | CellTable], separator: str | None = None) -> str:
         return self._join(map(self._block, blocks), separator or self._separator)
 
     def rows(self, table: Table) -> list[list[str]]:
@@ -133,8 +141,10 @@ class _Renderer:
         text = separator.join(filter(None, parts))
         return markdown_writer.keep_list_numbers(text) if self._markdown else text
 
-    def _block(self, block: Block, label: str = "") -> str:
+    def _block(self, block: Block | CellTable, label: str = "") -> str:
         """Render a block. A `label` goes before the text of a paragraph."""
+        if isinstance(block, CellTable):
+            return self._write_rows([[self._cell(cell) for cell in row] for row in block.rows])
         if block.kind == "heading":
             return self._heading(block, block.level or 1)
         if block.kind == "paragraph":
@@ -182,7 +192,9 @@ class _Renderer:
     def _table(self, table: Table) -> str:
         if table.kind == "layout":
             return self.blocks([block for row in table.grid for slot in row if slot.cell for block in slot.cell.blocks])
-        rows = [part for row in self.rows(table) for part in _divided(row)]
+        return self._write_rows([part for row in self.rows(table) for part in _divided(row)])
+
+    def _write_rows(self, rows: list[list[str]]) -> str:
         if not any(map(any, rows)):
             return ""
         return markdown_writer.table(rows) if self._markdown else plain_table(rows)

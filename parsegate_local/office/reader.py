@@ -36,6 +36,7 @@ from parsegate_local.office.binary.early_versions import SIGNATURE_BYTES, reject
 from parsegate_local.office.binary.formats import repair_xlsb_formats
 from parsegate_local.office.binary.pictures import has_large_picture
 from parsegate_local.office.binary.prepare import prepare_old_format
+from parsegate_local.office.binary.slide_reader import read_ppt
 from parsegate_local.office.binary.word_reader import read_doc
 from parsegate_local.office.binary.workbook import check_xlsb
 from parsegate_local.office.epub import read_epub
@@ -187,6 +188,8 @@ def _read_old_format(data: bytes, format_name: Format) -> list[ParsedPage]:
     if format_name == "doc":
         reject_early_word(data)
         return [read_doc(data)]
+    if format_name == "ppt":
+        return [read_ppt(data)]
     return _read_whole(prepare_old_format(data, format_name), format_name)
 
 

@@ -9,7 +9,8 @@ from typing import Final
 
 import olefile
 
-from parsegate_local.office.binary.slide_records import current_records
+from parsegate_local.office.binary.slide_records import DOCUMENT, SLIDE, current_records
+from parsegate_local.office.binary.slide_visibility import is_hidden_slide
 from parsegate_local.office.binary.word_properties import format_pages, formatted_runs
 from parsegate_local.office.binary.word_text import story_pieces, table_name
 from parsegate_local.office.pictures import TWIPS_PER_POINT, is_large_in_text, is_large_on_slide
@@ -20,8 +21,6 @@ _PICTURE_LOCATION: Final = re.compile(rb"\x03\x6a(.{4})", re.S)
 """``sprmCPicLocation``"""
 _FLOATING_SHAPE: Final = struct.Struct("<4s4i6x")
 """``Spa``: its id and its edges."""
-_DOCUMENT: Final = 0x03E8
-_SLIDE: Final = 0x03EE
 _ANCHOR: Final = re.compile(rb"\x10\xf0\x08\0\0\0(.{8})|\x0f\xf0\x10\0\0\0", re.S)
 """A shape's edges on its slide, or the start of those within its group."""
 
@@ -30,7 +29,8 @@ def has_large_picture(data: bytes, format_name: str) -> bool:
     """Whether the body of a DOC file or a slide of a PPT file has one. False if the file is too damaged to tell."""
     with suppress(Exception), olefile.OleFileIO(io.BytesIO(data)) as ole:
         if format_name == "ppt":
-            return _has_picture_slide(ole.openstream("PowerPoint Document").read())
+            current_user = ole.openstream("Current User").read() if ole.exists("Current User") else b""
+            return _has_picture_slide(ole.openstream("PowerPoint Document").read(), current_user)
         if format_name == "doc":
             stream = ole.openstream("WordDocument").read()
             table = ole.openstream(table_name(stream)).read()
@@ -63,11 +63,12 @@ def _inline_areas(stream: bytes, table: bytes, pictures: bytes) -> Iterator[floa
                 yield (width * scale_x / 1000) * (height * scale_y / 1000) / TWIPS_PER_POINT**2
 
 
-def _has_picture_slide(stream: bytes) -> bool:
-    records = current_records(stream, {_DOCUMENT, _SLIDE}).values()
-    document = next(body for kind, body in records if kind == _DOCUMENT)
+def _has_picture_slide(stream: bytes, current_user: bytes) -> bool:
+    records = current_records(stream, current_user, {DOCUMENT, SLIDE}).values()
+    document = next(body for kind, body in records if kind == DOCUMENT)
     width, height = struct.unpack_from("<8x2i", document)  # ``DocumentAtom``
-    return any(is_large_on_slide(_areas_on_slide(body), width * height) for kind, body in records if kind == _SLIDE)
+    slides = (body for kind, body in records if kind == SLIDE and not is_hidden_slide(body))
+    return any(is_large_on_slide(_areas_on_slide(slide), width * height) for slide in slides)
 
 
 def _areas_on_slide(slide: bytes) -> Iterator[float]:

@@ -10,7 +10,7 @@ import olefile
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.binary.compound_file import compound_file
 from parsegate_local.office.binary.formats import repair_xls_formats
-from parsegate_local.office.binary.slides import check_old_slides, decode_ppt_symbols
+from parsegate_local.office.binary.slides import check_old_slides, rewrite_slides
 from parsegate_local.office.binary.word import check_old_word
 from parsegate_local.office.binary.word_forms import fill_doc_forms
 from parsegate_local.office.binary.word_symbols import decode_doc_symbols
@@ -28,6 +28,10 @@ _READ_STREAMS: Final = (_DOCUMENT, "0Table", "1Table", "Data", _SLIDES, _LAST_ED
 """anydoc takes its text from these."""
 _UNREAD_FORMATTING_WARNING: Final = (
     "The document's formatting could not be read, so the result may have deleted or hidden text. Save it as DOCX."
+)
+_UNREAD_SLIDES_WARNING: Final = (
+    "The presentation's formatting could not be read, so the result may have hidden slides, wrong signs, "
+    "or a table's cells in another order. Save it as PPTX."
 )
 
 _Streams = dict[str, bytes]
@@ -72,9 +76,14 @@ def _prepare_doc(ole: olefile.OleFileIO, streams: _Streams) -> None:
 
 
 def _prepare_ppt(streams: _Streams) -> None:
+    last_edit = streams.get(_LAST_EDIT, b"")
     with suppress(Exception):
-        check_old_slides(streams[_SLIDES])
-    streams[_SLIDES], last_edit = decode_ppt_symbols(streams[_SLIDES], streams.get(_LAST_EDIT, b""))
+        check_old_slides(streams[_SLIDES], last_edit)
+    try:
+        streams[_SLIDES], last_edit = rewrite_slides(streams[_SLIDES], last_edit)
+    except ValueError, RecursionError, struct.error:
+        note_caveat(Caveat.UNCERTAIN_ORDER, _UNREAD_SLIDES_WARNING)
+        return
     if last_edit:
         streams[_LAST_EDIT] = last_edit
 

@@ -2,20 +2,63 @@
 
 import struct
 from bisect import bisect_left
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import accumulate
-from typing import Final
+from typing import Final, NamedTuple
 
 HEADER_BYTES: Final = 8
+DOCUMENT: Final = 0x03E8
+SLIDE: Final = 0x03EE
+NOTES: Final = 0x03F0
 
+_CONTAINER: Final = 0xF
 _HEADER: Final = struct.Struct("<2xHI")
 """A record's type and length."""
 _PERSIST_DIRECTORY: Final = 0x1772
 _USER_EDIT: Final = 0x0FF5
-_EDIT_POINTERS: Final = (HEADER_BYTES + 8, HEADER_BYTES + 12)
+_PREVIOUS_EDIT_POINTER: Final = HEADER_BYTES + 8
+_DIRECTORY_POINTER: Final = HEADER_BYTES + 12
 """Where an edit has the positions of the previous edit and of its directory."""
 _LAST_EDIT_POINTER: Final = 16
 """Within the stream ``Current User``."""
+
+
+class Record(NamedTuple):
+    """A record, whose `options` hold its version and its instance."""
+
+    kind: int
+    body: bytes
+    options: int = 0
+
+    @property
+    def is_container(self) -> bool:
+        """Whether its body is a list of records."""
+        return self.options & _CONTAINER == _CONTAINER
+
+    @property
+    def instance(self) -> int:
+        """A number whose meaning depends on the record's type, such as the type of a shape."""
+        return self.options >> 4
+
+    def __bytes__(self) -> bytes:
+        return struct.pack("<HHI", self.options, self.kind, len(self.body)) + self.body
+
+
+def records_in(container: bytes) -> Iterator[Record]:
+    """Yield the records in a container's body, without those within them."""
+    for position in record_starts(container):
+        options = int.from_bytes(container[position : position + 2], "little")
+        yield Record(*read_record(container, position), options)
+
+
+def find_record(container: bytes, kind: int) -> Record:
+    """Return the first record of a type in a container's body. A missing one has an empty body."""
+    return next((record for record in records_in(container) if record.kind == kind), Record(kind, b""))
+
+
+def join_records(records: Iterable[Record]) -> bytes:
+    """Return the body of a container with these records."""
+    return b"".join(map(bytes, records))
 
 
 def read_record(data: bytes, position: int) -> tuple[int, bytes]:
@@ -35,18 +78,23 @@ def record_starts(data: bytes) -> Iterator[int]:
         position += HEADER_BYTES + _HEADER.unpack_from(data, position)[1]
 
 
-def current_records(stream: bytes, kinds: Collection[int]) -> dict[int, tuple[int, bytes]]:
+def current_records(stream: bytes, current_user: bytes, kinds: Collection[int]) -> dict[int, tuple[int, bytes]]:
     """Return the records of these types by position. A fast save leaves their earlier versions in the file."""
-    starts: list[int] = []
-    by_id: dict[int, int] = {}
-    for position in record_starts(stream):
-        kind, _ = _HEADER.unpack_from(stream, position)
-        if kind == _PERSIST_DIRECTORY:
-            by_id.update((id_, _read_pointer(stream, pointer)) for id_, pointer in _directory(stream, position))
-        elif kind in kinds:
-            starts.append(position)
-    current = set(by_id.values() or starts)
-    return {start: read_record(stream, start) for start in starts if start in current}
+    starts = positions_by_id(stream, current_user).values() or record_starts(stream)
+    records = {}
+    end = 0
+    for start in sorted(starts):
+        if start >= end and _kind_at(stream, start) in kinds:  # in a damaged file, they may overlap
+            kind, body = read_record(stream, start)
+            records[start] = kind, body
+            end = start + HEADER_BYTES + len(body)
+    return records
+
+
+def positions_by_id(stream: bytes, current_user: bytes) -> dict[int, int]:
+    """Return where the current version of each record is, by the id with which other records refer to it."""
+    entries = (entry for edit in _edits(stream, current_user) for entry in _directory(stream, edit))
+    return {id_: _read_pointer(stream, pointer) for id_, pointer in entries}
 
 
 def replace_bodies(stream: bytes, current_user: bytes, bodies: Mapping[int, bytes]) -> tuple[bytes, bytes]:
@@ -60,7 +108,7 @@ def replace_bodies(stream: bytes, current_user: bytes, bodies: Mapping[int, byte
         struct.pack_into("<I", data, pointer, target + shifts[bisect_left(starts, target)])
 
     result = bytearray(stream)
-    for pointer in _pointers(stream):
+    for pointer in set(_pointers(stream, current_user)):
         move(result, pointer)
     for start in reversed(starts):
         body = bodies[start]
@@ -71,24 +119,46 @@ def replace_bodies(stream: bytes, current_user: bytes, bodies: Mapping[int, byte
     return bytes(result), bytes(user)
 
 
-def _pointers(stream: bytes) -> Iterator[int]:
+def _edits(stream: bytes, current_user: bytes) -> list[int]:
+    """Return the position of each save's record, the oldest first.
+
+    Each points to the one before. Walking through the stream is the last resort, because it may have gaps.
+    """
+    edits: dict[int, None] = {}
+    position = int.from_bytes(current_user[_LAST_EDIT_POINTER : _LAST_EDIT_POINTER + 4], "little")
+    while position not in edits and _kind_at(stream, position) == _USER_EDIT:
+        edits[position] = None
+        position = _read_pointer(stream, position + _PREVIOUS_EDIT_POINTER)
+    if edits:
+        return list(reversed(edits))
+    return [start for start in record_starts(stream) if _kind_at(stream, start) == _USER_EDIT]
+
+
+def _pointers(stream: bytes, current_user: bytes) -> Iterator[int]:
     """Yield each place at which the position of a record is stored."""
-    for position in record_starts(stream):
-        kind, _ = _HEADER.unpack_from(stream, position)
-        if kind == _PERSIST_DIRECTORY:
-            yield from (pointer for _, pointer in _directory(stream, position))
-        elif kind == _USER_EDIT:
-            yield from (position + offset for offset in _EDIT_POINTERS)
+    for edit in _edits(stream, current_user):
+        yield edit + _PREVIOUS_EDIT_POINTER
+        yield edit + _DIRECTORY_POINTER
+        yield from (pointer for _, pointer in _directory(stream, edit))
 
 
-def _directory(stream: bytes, start: int) -> Iterator[tuple[int, int]]:
-    """Yield the id of each record that was saved, and the place at which its position is stored."""
+def _directory(stream: bytes, edit: int) -> Iterator[tuple[int, int]]:
+    """Yield the id of each record that an edit saved, and the place at which its position is stored."""
+    start = _read_pointer(stream, edit + _DIRECTORY_POINTER)
+    kind, body = read_record(stream, start)
+    if kind != _PERSIST_DIRECTORY:
+        return
     position = start + HEADER_BYTES
-    end = position + len(read_record(stream, start)[1])
+    end = position + len(body)
     while position < end:
         count, first_id = divmod(_read_pointer(stream, position), 1 << 20)
         yield from enumerate(range(position + 4, position + 4 + 4 * count, 4), start=first_id)
         position += 4 + 4 * count
+
+
+def _kind_at(stream: bytes, position: int) -> int:
+    kind, _ = read_record(stream[position : position + HEADER_BYTES], 0)
+    return kind
 
 
 def _read_pointer(data: bytes | bytearray, position: int) -> int:

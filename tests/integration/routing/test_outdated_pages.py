@@ -18,6 +18,7 @@ from parsegate_local.pool import ParserPool
 from tests.support.local_versions import PDF_CHANGED, WORD_CHANGED, with_older_changes
 from tests.support.page_ranges import daily_budget, result, retry, run, submit
 from tests.support.routed_jobs import LOCAL, PAID, origins, routed
+from tests.support.samples import old_slides
 from tests.support.samples.damaged_pdfs import PACKED, with_stream
 from tests.support.samples.local_parsing import saved
 from tests.support.samples.mixed_pdfs import mixed_pdf
@@ -27,6 +28,7 @@ from tests.support.samples.routed_files import presentation, word_pages, workboo
 RELEASED_VERSIONS = (1, 2, 3)
 OTHER_CHANGED = LAST_CHANGED[FileGroup.OTHER]
 OFFICE_CHANGED = LAST_CHANGED[FileGroup.OTHER_OFFICE]
+PPT_CHANGED = LAST_CHANGED[FileGroup.PPT]
 WEB_CHANGED = LAST_CHANGED[FileGroup.WEB_OR_MAIL]
 WRONG = "speciWc"
 CACHED = ("cached", "table")
@@ -168,6 +170,7 @@ def test_fallback_pages_that_a_retry_renews_without_verification_have_the_warnin
         ("a.pdf", lambda: mixed_pdf("pp"), PDF_CHANGED),
         ("a.docx", lambda: word_pages("The rent"), WORD_CHANGED),
         ("a.pptx", lambda: saved(presentation()), WORD_CHANGED),
+        ("a.ppt", lambda: old_slides.presentation(old_slides.Slide(title="The rent")), PPT_CHANGED),
         ("a.DOC", lambda: doc_with_margins("The rent", {"header": "Draft"}), OFFICE_CHANGED),
         ("a.rtf", lambda: b"\r\n{\\rtf1 The rent}", OFFICE_CHANGED),
         ("download", lambda: b"{\\rtf1 The rent}", OFFICE_CHANGED),

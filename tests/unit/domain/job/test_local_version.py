@@ -15,3 +15,8 @@ def test_a_result_of_version_16_is_checked_if_its_reader_has_changed(name):
 @pytest.mark.parametrize("name", ["a.pdf", "a.png", "a.docx", "a.pptx", "a.xlsx", "a.csv", "a.txt"])
 def test_other_results_of_version_16_need_no_request(name):
     assert last_change_for(name) <= 16
+
+
+def test_of_the_results_of_version_17_only_those_of_ppt_are_checked():
+    names = ["a.ppt", "a.PPS", "a.pptx", "a.odp", "a.doc", "a.rtf", "a.epub", "a.msg", "a.pdf"]
+    assert [name for name in names if last_change_for(name) > 17] == ["a.ppt", "a.PPS"]
