@@ -146,6 +146,8 @@ class Token(Base):
     user_id = UUIDField(null=True)
     external_user_id = TextField(null=True)
     is_private = BooleanField(default=False)
+    all_tenants = BooleanField(default=False)
+    """Set for a `read` token that sees every tenant. An admin token does without it."""
 
     @property
     def given_user_id(self) -> CallerId | None:

@@ -115,7 +115,8 @@ def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, obje
         "is_trial": is_trial(),
         "token_id": bearer.token_id,
         "token_name": bearer.name,
-        "sees_all": bearer.has_scope(TokenScope.ADMIN),
+        "is_admin": bearer.has_scope(TokenScope.ADMIN),
+        "sees_all": bearer.sees_all_tenants,
         "is_private": bearer.is_private,
         "form_key": current_session(req).form_key,
     }

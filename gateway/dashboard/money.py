@@ -186,7 +186,7 @@ class MoneyOverview:
 
 @dataclass(frozen=True)
 class Viewer:
-    """What a session can see: everything for an admin, one user's data for a user-bound token, else its tenant's."""
+    """What a session can see: every tenant's data, one tenant's, or one user's."""
 
     bearer: Bearer
 
@@ -195,19 +195,23 @@ class Viewer:
         return self.bearer.has_scope(TokenScope.ADMIN)
 
     @property
+    def sees_all_tenants(self) -> bool:
+        return self.bearer.sees_all_tenants
+
+    @property
     def user_id(self) -> UUID | None:
         """The user to filter by, if any."""
         return self.reach.user_id
 
     @property
     def description(self) -> str:
-        if self.is_admin:
+        if self.sees_all_tenants:
             return "all tenants"
         return f"tenant {self.bearer.tenant}" if self.user_id is None else f"user {self.bearer.given_user_id}"
 
     def describe_within(self, tenant: str | None) -> str:
-        """Describe what is shown with a filter by tenant. Only an admin's filter narrows anything."""
-        return f"tenant {tenant}" if tenant and self.is_admin else self.description
+        """Describe what is shown with a filter by tenant. It narrows nothing for a token of one tenant."""
+        return f"tenant {tenant}" if tenant and self.sees_all_tenants else self.description
 
     @property
     def reach(self) -> Reach:
@@ -290,7 +294,7 @@ def _differs_from_budget(spent: Breakdown, balances: Sequence[Balance], viewer: 
     """True if a bill was settled on another day than its job started, as far as the viewer's daily budgets show."""
     daily = [balance for balance in balances if balance.key.period is Period.DAY]
     total = spent.total.billed
-    if viewer.is_admin:
+    if viewer.sees_all_tenants:
         return any(balance.spent != total for balance in daily if balance.key == GLOBAL_DAY)
     # These cover at least the viewer's jobs, so only a lower amount is surprising.
     covering = {BudgetScope.GLOBAL, BudgetScope.TENANT, BudgetScope.USER}

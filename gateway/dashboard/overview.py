@@ -158,7 +158,7 @@ def _form(params: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> di
     """Return the context of the period form, which is shown also when the period is invalid."""
     today = formatter.now.astimezone(formatter.zone).date()
     end_of_last_month = today.replace(day=1) - timedelta(days=1)
-    tenant = params["tenant"] if viewer.is_admin else ""
+    tenant = params["tenant"] if viewer.sees_all_tenants else ""
     return {
         "query": {"since": params["since"], "until": params["until"], "tenant": tenant},
         "by": params["by"] if params["by"] in GROUPINGS else "",

@@ -87,7 +87,7 @@ class Savings:
 
 def groupings_for(viewer: Viewer) -> Sequence[GroupBy]:
     """Return the groupings that can have more than one row for a viewer. The first is the default."""
-    if viewer.is_admin:
+    if viewer.sees_all_tenants:
         return GROUPINGS
     return GROUPINGS[1:] if viewer.user_id is None else GROUPINGS[2:]
 

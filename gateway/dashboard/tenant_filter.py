@@ -1,4 +1,4 @@
-"""The field with which an admin limits a page to one tenant."""
+"""The field with which a viewer of all tenants limits a page to one tenant."""
 
 from domain.errors import RequestRejected
 from domain.reach import Reach
@@ -13,6 +13,6 @@ def parse_reach(tenant: str, viewer: Viewer) -> Reach:
         RequestRejected: no tenant has this name, so an empty page would look like an answer.
     """
     reach = viewer.reach.narrowed_to(tenant or None)
-    if viewer.is_admin and (note := tenant_note(reach.tenant)) is not None:
+    if viewer.sees_all_tenants and (note := tenant_note(reach.tenant)) is not None:
         raise RequestRejected(note)
     return reach

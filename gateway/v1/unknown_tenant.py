@@ -18,6 +18,6 @@ class _HasNote(Protocol):
 
 
 def add_tenant_note(response: _HasNote, reach: Reach) -> None:
-    """Query the database for the note. Only an admin gets one, because any other token's own tenant exists."""
+    """Query the database for the note. A token of one tenant never gets one, because its tenant exists."""
     if (note := tenant_note(reach.tenant)) is not None:
         response.note = note

@@ -60,6 +60,7 @@ class Bearer:
     user_id: UUID | None = None
     external_user_id: str | None = None
     is_private: bool = False
+    all_tenants: bool = False
 
     @property
     def given_user_id(self) -> CallerId | None:
@@ -67,9 +68,14 @@ class Bearer:
         return self.external_user_id or self.user_id
 
     @property
+    def sees_all_tenants(self) -> bool:
+        """True for an admin, and for a `read` token with `all_tenants`."""
+        return self.all_tenants or self.has_scope(TokenScope.ADMIN)
+
+    @property
     def reach(self) -> Reach:
         """Whose data the caller can see."""
-        return EVERYTHING if self.has_scope(TokenScope.ADMIN) else self.tenant_reach
+        return EVERYTHING if self.sees_all_tenants else self.tenant_reach
 
     @property
     def tenant_reach(self) -> Reach:
@@ -91,17 +97,20 @@ def create_token(
     expires_at: datetime | None = None,
     user_id: CallerId | None = None,
     is_private: bool = False,
+    all_tenants: bool = False,
     initiator: str = OPERATOR,
 ) -> str:
     """Create a token and return it. It cannot be retrieved later.
 
-    Raises RequestRejected if the name is taken or contains a slash, if `expires_at` is in the past, or if a private
-    token has no user or the admin scope. Raises RequestConflict if the tenant is being deleted.
+    Raises RequestRejected if the name is taken or contains a slash, if `expires_at` is in the past, or if the token
+    cannot be private or have `all_tenants`. Raises RequestConflict if the tenant is being deleted.
     """
     _check_name(name)
     _check_expiry(expires_at, now)
     if is_private:
         check_private(scope, user_id)
+    if all_tenants:
+        check_all_tenants(scope, user_id)
     if scope is not TokenScope.ADMIN:
         check_not_being_deleted(tenant)
     token = PREFIX + secrets.token_urlsafe(32)
@@ -118,6 +127,7 @@ def create_token(
                 user_id=None if user_id is None else internal_id(tenant, user_id),
                 external_user_id=external_id(user_id),
                 is_private=is_private,
+                all_tenants=all_tenants,
             )
             expiry = None if expires_at is None else format_utc(expires_at)
             details: dict[str, Any] = {
@@ -128,6 +138,8 @@ def create_token(
             }
             if is_private:
                 details["private"] = True
+            if all_tenants:
+                details["all_tenants"] = True
             record_change(ChangeKind.TOKEN_CREATED, name, initiator=initiator, now=now, after=details)
     except IntegrityError:
         raise _name_is_taken(name) from None
@@ -162,9 +174,17 @@ def check_private(scope: TokenScope, user_id: CallerId | None) -> None:
         raise RequestRejected("A private token needs a user. Name the user whose documents it may see.")
 
 
+def check_all_tenants(scope: TokenScope, user_id: CallerId | None) -> None:
+    """Raise `RequestRejected` if a token with this scope and user cannot have `all_tenants`."""
+    if scope is not TokenScope.READ:
+        raise RequestRejected("A token for all tenants needs the scope read. An admin token sees them all anyway.")
+    if user_id is not None:
+        raise RequestRejected("A token for all tenants sees every user's documents, so it cannot be bound to a user.")
+
+
 def describe_access(token: Token) -> str:
     """Say whose data a token can see."""
-    if token.scope == TokenScope.ADMIN:
+    if token.scope == TokenScope.ADMIN or token.all_tenants:
         return "This token can see the documents and spending of every user in every tenant."
     if token.user_id is None:
         return f"This token can see the documents and spending of every user in tenant {token.tenant}."
@@ -217,7 +237,14 @@ def _find(condition: Any, now: datetime) -> Bearer | None:
         with suppress(StoreUnavailable), transaction():
             Token.update(last_used_at=now).where(Token.token_id == row.token_id).execute()
     return Bearer(
-        row.token_id, row.name, TokenScope(row.scope), row.tenant, row.user_id, row.external_user_id, row.is_private
+        row.token_id,
+        row.name,
+        TokenScope(row.scope),
+        row.tenant,
+        row.user_id,
+        row.external_user_id,
+        row.is_private,
+        row.all_tenants,
     )
 
 

@@ -64,11 +64,12 @@ class User:
 
 
 @contextmanager
-def user_of(office, name, *, tenant=TENANT, is_private=True, scope=TokenScope.SUBMIT):
+def user_of(office, name, *, tenant=TENANT, is_private=True, scope=TokenScope.SUBMIT, all_tenants=False):
     """A user with a new token. With None as the name, the token is bound to no user."""
     url = office.gateway.url
     token_name = f"{name}-{uuid4().hex[:8]}"
-    token = create_token(token_name, scope, now=office.world.now(), tenant=tenant, user_id=name, is_private=is_private)
+    terms = {"tenant": tenant, "user_id": name, "is_private": is_private, "all_tenants": all_tenants}
+    token = create_token(token_name, scope, now=office.world.now(), **terms)
     with (
         httpx.Client(base_url=url, headers={"Authorization": f"Bearer {token}"}, timeout=60) as api,
         httpx.Client(base_url=url, headers={"Origin": url}, timeout=60) as browser,

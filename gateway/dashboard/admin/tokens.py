@@ -25,6 +25,7 @@ from models.admin.tokens import (
     IMPLIED_SCOPES,
     Bearer,
     TokenScope,
+    check_all_tenants,
     check_granted_expiry,
     check_granted_user,
     check_new_name,
@@ -50,6 +51,10 @@ SCOPES: Final[Mapping[TokenScope, str]] = {
     TokenScope.SUBMIT: "also submits, cancels, retries and deletes jobs",
     TokenScope.ADMIN: "does everything, for all tenants",
 }
+TENANT_CHOICES: Final = {
+    "": "Its own: the token sees only the tenant above, unless it is an admin's.",
+    "true": "All tenants: a read token without a user sees every tenant's documents and spending.",
+}
 VISIBILITIES: Final = {
     "": "Automatic: private for one user's token, and shared for a tenant's or an admin's.",
     "private": "Private: shares no pages with other users, so each pays for the same file. Needs a user id.",
@@ -67,6 +72,7 @@ class TokenView:
     tenant: str
     user: str | None
     is_private: bool
+    all_tenants: bool
     status: str
     created: str
     expires: str
@@ -82,6 +88,7 @@ class TokenView:
             token.tenant,
             None if token.user_id is None else str(token.given_user_id),
             token.is_private,
+            token.all_tenants,
             "revoked" if token.revoked_at is not None else "expired" if is_expired else "active",
             formatter.time(token.created_at),
             "never" if token.expires_at is None else formatter.time(token.expires_at),
@@ -139,6 +146,10 @@ class NewTokenPage(Page):
             user = parse_user(given["user"]) if "user" in given else None
             if checks.passed("tenant"):
                 check_granted_user(bearer, None if user is None else internal_id(tenant, user))
+        all_tenants = "all_tenants" in given
+        with checks.field("all_tenants"):
+            if all_tenants and checks.passed("scope", "user"):
+                check_all_tenants(scope, user)
         is_private = False
         with checks.field("visibility"):
             if checks.passed("scope", "user"):
@@ -163,6 +174,7 @@ class NewTokenPage(Page):
                 expires_at=expires_at,
                 user_id=user,
                 is_private=is_private,
+                all_tenants=all_tenants,
                 initiator=bearer.name,
             )
             return get_token_by_name(name), secret, note
@@ -247,6 +259,7 @@ def _form_loader(fields: Mapping[str, str]) -> PageLoader:
     return lambda _, formatter: {
         "fields": fields,
         "scopes": SCOPES,
+        "tenant_choices": TENANT_CHOICES,
         "visibilities": VISIBILITIES,
         "zone": formatter.zone.key,
     }

@@ -64,7 +64,7 @@ class HomeFigures(Page):
             "hourly_savings": self._savings.get(viewer.reach, formatter, is_poll=is_poll),
             "mode": mode.mode,
             # An admin sees every budget, and only the global ones limit all that is shown here.
-            "budgets": [one for one in today.budgets if one.is_global or not (viewer.is_admin or one.member)],
+            "budgets": [one for one in today.budgets if one.is_global or not (viewer.sees_all_tenants or one.member)],
             "attention": attention_items(viewer, formatter, today, mode, dead_letters, store_problem, self._purchases),
             "jobs": job_views(jobs, formatter, viewer.reach),
             "submit_url": origin + url("/v1/documents"),

@@ -61,6 +61,9 @@ class NewToken(BaseModel, extra="forbid"):
     tenant: Name | None = Field(None, description="Its tenant. The default is that of the calling token.")
     user_id: CallerId | None = Field(None, description="Limits it to this user's documents, spending and budget.")
     private: bool = Field(False, strict=True, description="With `user_id`: it shares no pages with other users.")
+    all_tenants: bool = Field(
+        False, strict=True, description="With the scope `read` and no user: it reads every tenant's data."
+    )
     expires_at: DeadlineText | None = Field(None, description="A time, or a lifetime such as `90d`.")
     budget_usd: float | None = Field(None, ge=0, le=float(MAX_USD), strict=True, description="Its daily budget.")
 
@@ -74,6 +77,7 @@ class TokenResponse(ResponseModel):
     tenant: str
     user_id: GivenId | None
     private: bool
+    all_tenants: bool
     status: Status
     created_at: Time
     expires_at: Time | None
@@ -89,6 +93,7 @@ class TokenResponse(ResponseModel):
             tenant=token.tenant,
             user_id=token.given_user_id,
             private=token.is_private,
+            all_tenants=token.all_tenants,
             status=_status(token, now),
             created_at=token.created_at,
             expires_at=token.expires_at,
@@ -163,6 +168,7 @@ class Tokens(Resource):
                 expires_at=expires_at,
                 user_id=terms.user_id,
                 is_private=terms.private,
+                all_tenants=terms.all_tenants,
                 initiator=bearer.name,
             )
             created = TokenResponse.from_token(get_token_by_name(terms.name), now)

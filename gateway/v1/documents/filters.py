@@ -52,7 +52,9 @@ SINCE: Final = TimeBoundParameter(
     "since", "Return only jobs submitted since a time, the beginning of a day, or an age (`7d`)."
 )
 TENANT: Final = TextParameter(
-    "tenant", "Return only this tenant's jobs. Other tenants require the admin scope.", max_length=MAX_TEXT_LENGTH
+    "tenant",
+    "Return only this tenant's jobs. Other tenants require the admin scope or `all_tenants`.",
+    max_length=MAX_TEXT_LENGTH,
 )
 SEARCH: Final = TextParameter(
     "q",
@@ -64,7 +66,7 @@ LIST_PARAMETERS: Final = (STATE, DOCUMENT, USER, BATCH, LATEST, ID_PREFIX, SINCE
 
 
 def parse_filters(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> JobFilter:
-    """Parse the request's filters. Without the admin scope, they are limited to the token's reach.
+    """Parse the request's filters. They are limited to the token's reach.
 
     Raises:
         Problem: 400 unknown or invalid parameter, 403 another tenant.

@@ -36,7 +36,7 @@ class StorageResource(Resource):
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get storage usage and quotas.
 
-        A non-admin token sees only its own tenant. A user's token sees only that user's bytes, and not what remains.
+        A tenant's token sees only that tenant. A user's token sees only that user's bytes, and not what remains.
         """
         resp.media = await run_in(self._pool, self._report, bearer_of(req))
 

@@ -272,8 +272,8 @@ def visible_balances(bearer: Bearer, now: datetime, zone: ZoneInfo) -> list[Bala
 def inherited_by_default(
     bearer: Bearer, visible: Sequence[Balance], now: datetime, zone: ZoneInfo
 ) -> dict[BudgetKey, Sequence[Balance]]:
-    """Return the users or tenants that have spent under each default, highest first. Only an admin sees any."""
-    if not bearer.has_scope(TokenScope.ADMIN):
+    """Return the users or tenants that have spent under each default, highest first. None for one tenant's token."""
+    if not bearer.sees_all_tenants:
         return {}
     defaults = (entry.key for entry in visible if entry.key.scope.is_default and entry.amount is not None)
     return {key: list_inherited_balances(key, now, zone) for key in defaults}
@@ -282,8 +282,8 @@ def inherited_by_default(
 def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
     """Whether a token may see a budget.
 
-    An admin token sees every budget. Others see their own and their user's. Only a token without a user sees its
-    tenant's, because other users spend from it.
+    A token for all tenants sees every budget. Others see their own and their user's. Only a token without a user sees
+    its tenant's, because other users spend from it.
     """
     if entry.key.scope is BudgetScope.GLOBAL:
         return bearer.reach.sees_global_money
@@ -299,7 +299,7 @@ def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
         BudgetScope.EACH_TENANT: None,
     }
     is_own = entry.key.internal_subject == own[entry.key.scope] and entry.key.tenant in {"", bearer.tenant}
-    return bearer.has_scope(TokenScope.ADMIN) or is_own
+    return bearer.sees_all_tenants or is_own
 
 
 def _was_raised(key: BudgetKey, before: Balance | None, after: Balance | None) -> bool:

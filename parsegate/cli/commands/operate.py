@@ -58,6 +58,7 @@ def token() -> None:
 @click.option("--tenant", default=DEFAULT_TENANT, show_default=True, type=NAME, help="The tenant that it belongs to.")
 @click.option("--user", "user_id", type=CALLER_ID, help="Limit it to this user's documents, spending and budget.")
 @click.option("--private", "is_private", is_flag=True, help="With --user: share no pages with other users.")
+@click.option("--all-tenants", is_flag=True, help="With --scope read: read every tenant's documents and spending.")
 @click.option("--expires", default=None, help="A lifetime (90d, 12h), the last day or a time. Default: never.")
 @click.option("--budget-usd", type=USD, help="Its daily budget. Change it later with 'parsegate budget set'.")
 def create(
@@ -66,6 +67,7 @@ def create(
     tenant: str,
     user_id: CallerId | None,
     is_private: bool,
+    all_tenants: bool,
     expires: str | None,
     budget_usd: Decimal | None,
 ) -> None:
@@ -92,11 +94,12 @@ def create(
                 expires_at=expires_at,
                 user_id=user_id,
                 is_private=is_private,
+                all_tenants=all_tenants,
             )
         click.echo(secret)
         if note is not None:
             click.echo(note, err=True)
-        if user_id is not None and not is_private:
+        if all_tenants or (user_id is not None and not is_private):
             click.echo(describe_access(get_token_by_name(name)), err=True)
 
 
@@ -130,6 +133,7 @@ def list_all(as_json: bool) -> None:
                 "last_used_at": _isoformat(row.last_used_at),
                 "user_id": None if row.user_id is None else str(row.given_user_id),
                 "private": row.is_private,
+                "all_tenants": row.all_tenants,
                 **budgets[row.name],
             }
             for row in tokens
@@ -167,6 +171,7 @@ def _print_tokens(rows: Sequence[Mapping[str, Any]], now: str) -> None:
     for row in rows:
         cells = {
             **row,
+            "tenant": "all tenants" if row["all_tenants"] else row["tenant"],
             "user": _format_user(row),
             "budget": _format_budgets(row),
             "created": row["created_at"][:10],

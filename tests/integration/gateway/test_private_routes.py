@@ -2,7 +2,7 @@
 
 A route with an id in its path is called with each of their ids. Any other route must be listed here, with the requests
 that could reach their data. A route that is neither fails the test. The reports are also read with a customer's
-token, which has no user.
+token, which has no user. A token for all tenants walks the routes too, and must change nothing.
 """
 
 import re
@@ -255,6 +255,37 @@ def test_customers_reports_stay_the_same_while_other_tenants_spend(office):
             start_work(other, "Quokka", belongings)
 
         assert_reports_unchanged(customer, reports_alone)
+
+
+def test_token_for_all_tenants_reads_every_tenant_and_changes_nothing_on_any_route(office):
+    with ExitStack() as users:
+        terms = {"tenant": "default", "is_private": False, "scope": TokenScope.READ, "all_tenants": True}
+        reader = users.enter_context(user_of(office, None, **terms))
+        bob = users.enter_context(user_of(office, "bob", tenant="globex"))
+        theirs = finish_work(bob, "Zebrafish")
+        start_work(bob, "Zebrafish", theirs)
+        before = stored_data(office, {""})
+
+        for path in ("/v1/documents", "/v1/usage?by=tenant", "/v1/budget", "/dashboard/jobs", "/dashboard/overview"):
+            assert "globex" in reader.call("GET", path).raise_for_status().text, path
+        assert "Change the mode" not in reader.call("GET", "/dashboard/service").raise_for_status().text
+        for template, resource in routes(office.gateway.dependencies).items():
+            if template in WITHOUT_TOKEN or template == "/dashboard/logout":
+                continue
+            for method in methods_of(resource):
+                # One at a time: the events of an unfinished job, which is listed last, would never end.
+                statuses = (reader.call(method, path).status_code for path in paths_of(template, theirs))
+                if resource.scopes.get(method, TokenScope.ADMIN) is not TokenScope.READ:
+                    assert set(statuses) == {403}, (method, template)
+                elif method == "GET" and template.startswith(("/v1/documents/", "/v1/batches/", "/dashboard/jobs/")):
+                    assert 200 in statuses, template
+                else:
+                    assert max(statuses) < 500, (method, template)
+        for method, path, arguments, _ in requests_without_path_ids(theirs, office.pdf(1, "Common")):
+            reader.call(method, path, **arguments)
+
+        # Any reader's request for the parser's versions refreshes their cache.
+        assert [row for row in stored_data(office, {""}) ^ before if "provider_versions" not in row] == []
 
 
 def walk(user, method, template, resource, own, others, traces):

@@ -121,3 +121,20 @@ def test_invalid_fields_create_nothing(gateway):
     assert http.post("/v1/tokens", json=[]).status_code == 422
     assert http.post("/v1/tokens", data=UPLOADS).status_code == 415
     assert names() == ["root"]
+
+
+def test_read_token_for_all_tenants_is_listed_and_audited_as_one(gateway):
+    http = as_admin(gateway)
+    secret = http.post("/v1/tokens", json={"name": "index", "scope": "read", "all_tenants": True}).json()["token"]
+    assert find_bearer(secret, host_now()).reach.tenant is None
+    assert [one["all_tenants"] for one in http.get("/v1/tokens").json()["items"]] == [False, True]
+    assert http.get("/v1/audit").json()["items"][0]["after"]["all_tenants"] is True
+
+
+@pytest.mark.parametrize(
+    ("terms", "admin"),
+    [({"scope": "submit"}, {}), ({"scope": "admin"}, {}), ({"user_id": "ann"}, {}), ({}, {"user_id": "ann"})],
+)
+def test_only_a_read_token_without_a_user_gets_all_tenants(gateway, terms, admin):
+    body = {"name": "index", "scope": "read", "all_tenants": True, **terms}
+    assert (as_admin(gateway, **admin).post("/v1/tokens", json=body).status_code, names()) == (422, ["root"])
