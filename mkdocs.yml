@@ -34,6 +34,7 @@ nav:
   - Topics:
       - submitting.md
       - results.md
+      - versions.md
       - deletion.md
       - parse-command.md
       - encoded-text.md

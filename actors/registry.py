@@ -35,15 +35,16 @@ from actors.recovery.refetch import refetch_result
 from actors.recovery.zero_costs import recheck_zero_costs
 from actors.steps.budget_check import check_budget, check_waiting
 from actors.steps.erase import erase_document
+from actors.steps.file_versions import review_versions
 from actors.steps.ingest import ingest_result
 from actors.steps.ingest_003 import ingest_003
 from actors.steps.send import start_parse, upload_file
 from actors.steps.submit import fetch_source, receive_submission
 from actors.steps.versions import refresh_versions
 from domain.errors import ParsegateError
-from domain.job.submission import Submission
 from domain.ratelimit.policy import EndpointGroup
 from domain.wire.messages import ACTORS, ActorName, Event003Message, EventMessage
+from domain.wire.submit_message import SubmitMessage
 
 
 @dataclass(frozen=True)
@@ -64,7 +65,7 @@ class Binding:
 
 BINDINGS: Final[Mapping[ActorName, Binding]] = {
     # Queue "submit": create the job, and store its document.
-    "submit_document": Binding(with_payload(receive_submission, Submission), priority_delay_ms=2000),
+    "submit_document": Binding(with_payload(receive_submission, SubmitMessage), priority_delay_ms=2000),
     "fetch_source": Binding(with_snapshot(fetch_source), priority_delay_ms=2000),
     # Queue "budget-check": price the job, and reserve its cost.
     "check_budget": Binding(with_snapshot(check_budget), priority_delay_ms=1600),
@@ -89,6 +90,7 @@ BINDINGS: Final[Mapping[ActorName, Binding]] = {
     "refresh_versions": Binding(
         without_payload(refresh_versions), priority_delay_ms=800, rate_limit=EndpointGroup.READ
     ),
+    "review_versions": Binding(with_job_id(review_versions), priority_delay_ms=1200),
     "erase_document": Binding(with_document_id(erase_document), priority_delay_ms=2400, rate_limit=EndpointGroup.READ),
     # Queue "notify": deliver callbacks and events.
     "notify": Binding(with_delivery_id(notify), priority_delay_ms=1200),

@@ -9,6 +9,7 @@ from uuid import UUID
 from actors.context import LEASE, Context, log
 from actors.notify import notify_after_commit
 from domain.job.events import Event
+from domain.job.follow_ups import FollowUpKind
 from domain.job.states import JobState
 from domain.wire.messages import ActorName
 from models import lifecycle
@@ -17,18 +18,26 @@ from models.jobs.snapshot import Snapshot
 from models.lifecycle import Environment, Outcome
 
 
-def apply(context: Context, target: Snapshot | UUID, event: Event, *, abort: bool = False) -> Outcome:
-    """`models.lifecycle.apply`, with outbox events delivered right after the commit."""
+def environment_of(context: Context) -> Environment:
+    """What a transition needs now. Its outbox events are delivered right after the commit."""
     now = context.clock()
     exchange = context.emit is not None
     deliver = partial(notify_after_commit, context)
-    environment = Environment(now, context.instance, exchange, context.settings, deliver, now + LEASE, context.mode_of)
-    outcome = lifecycle.apply(target, event, environment, abort=abort)
-    if outcome.change is not None and outcome.change.job.get("state") in {JobState.FAILED, JobState.REJECTED}:
-        job = outcome.snapshot.job
+    return Environment(now, context.instance, exchange, context.settings, deliver, now + LEASE, context.mode_of)
+
+
+def apply(context: Context, target: Snapshot | UUID, event: Event, *, abort: bool = False) -> Outcome:
+    """`models.lifecycle.apply` for an actor."""
+    outcome = lifecycle.apply(target, event, environment_of(context), abort=abort)
+    if outcome.change is None or not outcome.change.ends_job:
+        return outcome
+    job = outcome.snapshot.job
+    if job.state in {JobState.FAILED, JobState.REJECTED}:
         after_commit(
             partial(log.info, f"job {job.state}", job_id=str(job.job_id), reason=job.reason, error=job.message)
         )
+    if FollowUpKind.VERSIONS in outcome.change.follow_ups:
+        context.enqueue("review_versions", job_id=job.job_id)
     return outcome
 
 

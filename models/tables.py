@@ -64,6 +64,8 @@ class Document(Base):
     submission's, for a text that states none.
 
     `user_name` and `user_email` are what an app calls the user (`models.jobs.user_names`).
+
+    `versioned_file_id` and `file_version` are set if it is a version of a `VersionedFile`.
     """
 
     document_id = UUIDField(primary_key=True)
@@ -88,6 +90,8 @@ class Document(Base):
     user_name = TextField(null=True)
     user_email = TextField(null=True)
     has_automatic_tag = BooleanField(default=False)
+    versioned_file_id = UUIDField(null=True)
+    file_version = BigIntegerField(null=True)
 
     @property
     def content_sha256(self) -> str | None:
@@ -113,6 +117,20 @@ class Document(Base):
     def given_user_id(self) -> CallerId:
         """The user's id as the caller knows it."""
         return self.external_user_id or self.user_id
+
+
+class VersionedFile(Base):
+    """A file that submit messages name with `version_of` (`models.versions`). Only hashes of its name are stored."""
+
+    file_id = UUIDField(primary_key=True)
+    tenant = TextField()
+    user_id = UUIDField()
+    name_sha256 = TextField()
+    """Equal in all tenants, unlike `file_id`."""
+    unversioned_id = UUIDField()
+    """The internal id of the document whose id is the name alone, whether or not it exists."""
+    deleted_through = BigIntegerField(null=True)
+    """The highest version that came with `delete`."""
 
 
 class ReplacedSubmission(Base):
@@ -689,5 +707,5 @@ TABLES = (
     *(RejectedWebhook, RejectionCount),
     *(UploadFile, CompatibleApiCall, JobWebhook),
     *(Erasure, ErasedItem, PendingWrite, StorageChange, TenantDeletion),
-    *(ReplacedSubmission, LocalChoice, LocalChoiceEnd, Batch, Endpoint, Change, IdempotencyKey),
+    *(VersionedFile, ReplacedSubmission, LocalChoice, LocalChoiceEnd, Batch, Endpoint, Change, IdempotencyKey),
 )

@@ -16,8 +16,8 @@ from actors.permits import PermitNotReady
 from actors.transitions import Handoff, Step, current_handoff
 from domain.errors import ParsegateError, StoreUnavailable
 from domain.job.states import JobState
-from domain.job.submission import Submission
 from domain.wire.messages import ACTORS, QUEUES, SUBMIT_ACTOR, ActorName, Message
+from domain.wire.submit_message import SubmitMessage
 from models.jobs import records
 from models.jobs.correlation import labels_of_job
 from models.tables import Job
@@ -138,7 +138,7 @@ class DirectSteps(Middleware):
 
 def _job_of(message: MessageProxy) -> Job | None:
     if message.actor_name == SUBMIT_ACTOR:
-        return records.latest_job(Submission.model_validate(message.kwargs).document_uuid)
+        return records.latest_job(SubmitMessage.model_validate(message.kwargs).document_uuid)
     return records.find_job(UUID(str(message.kwargs["job_id"])))
 
 

@@ -10,15 +10,15 @@ from peewee import DatabaseError
 from actors.context import Context, log
 from actors.recovery.refusals import record_failed_job
 from domain.errors import Permanent, RequestConflict, StoreUnavailable
-from domain.job.submission import Submission
 from domain.wire.dead_letters import DEAD_SUBMISSION, MALFORMED_SUBMISSION, DeadLetter, read_refused
 from domain.wire.messages import MessageRefused, validate_message
+from domain.wire.submit_message import SubmitMessage
 from models.admin.dead_letters import open_dead_letters
 from models.db.database import close_connection
 from models.jobs import records
 from models.tables import Document
+from models.versions.files import DEAD_LETTERS
 
-INITIATOR: Final = "dead letters"
 INTERVAL_S: Final = 60.0
 RESCAN_AFTER: Final = timedelta(minutes=5)
 """While the count is unchanged, the queue is reread only this often: other letters may have replaced the old ones."""
@@ -93,8 +93,10 @@ def fail_dead_submission(context: Context, letter: DeadLetter) -> bool:
         return _fail_refused(context, letter, kind, cause.strip())
     # Only the reason code is shown to the sender: the error text may contain paths and values.
     text = f"The submit message could not be processed ({kind}). An operator can replay it from the dead letters."
-    error = Permanent(text, reason=DEAD_SUBMISSION)
-    return record_failed_job(context, Submission.model_validate(message.kwargs), error, initiator=INITIATOR)
+    submission = SubmitMessage.model_validate(message.kwargs)
+    if submission.delete:  # It has no document of its own, and nothing that a retry could parse.
+        return _fail_refused(context, letter, MALFORMED_SUBMISSION, f"The file was not deleted. {text}")
+    return record_failed_job(context, submission, Permanent(text, reason=DEAD_SUBMISSION), initiator=DEAD_LETTERS)
 
 
 def _fail_refused(context: Context, letter: DeadLetter, reason: str, cause: str) -> bool:
@@ -107,7 +109,7 @@ def _fail_refused(context: Context, letter: DeadLetter, reason: str, cause: str)
     # A conflicting message has another submission's id, even if a restored database does not know that one yet.
     placeholder = refused.placeholder(is_id_taken=document is not None or reason == RequestConflict.reason)
     error = Permanent(refused.describe(cause), reason=reason)
-    return record_failed_job(context, placeholder, error, initiator=INITIATOR, placeholder_id=letter.placeholder_id)
+    return record_failed_job(context, placeholder, error, initiator=DEAD_LETTERS, placeholder_id=letter.placeholder_id)
 
 
 def _is_outdated(letter: DeadLetter, document: Document) -> bool:

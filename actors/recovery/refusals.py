@@ -3,40 +3,40 @@
 from uuid import UUID
 
 from actors.context import Context, log
-from actors.transitions import apply
+from actors.transitions import apply, environment_of
 from domain.errors import Permanent, RequestConflict
 from domain.job.events import Failed
 from domain.job.submission import Submission
 from domain.wire.dead_letters import placeholder_for_deleted
 from models.db.database import transaction
-from models.jobs import records
 from models.jobs.corrections import Corrects
 from models.leases import LEASE
+from models.versions.files import SUBMITTER
+from models.versions.messages import accept_message
 
 
-def refuse_deleted_id(context: Context, submission: Submission, *, initiator: str) -> None:
-    """Report a message whose `document_id` was deleted or blocked. Its sender may have reused the id by mistake."""
+def refuse_without_dead_letter(context: Context, submission: Submission, text: str) -> None:
+    """Report a message whose `document_id` is deleted, blocked or obsolete. Its sender may have reused the id."""
     log.info("message for a deleted document refused", document_id=str(submission.document_uuid))
-    text = f"Document {submission.document_id} was deleted. Submit it with a new document_id."
     placeholder = placeholder_for_deleted(submission, context.clock().date())
-    record_failed_job(context, placeholder, Permanent(text, reason=RequestConflict.reason), initiator=initiator)
+    error = Permanent(text, reason=RequestConflict.reason)
+    record_failed_job(context, placeholder, error, initiator=SUBMITTER)
 
 
 def record_failed_job(
     context: Context, submission: Submission, error: Permanent, *, initiator: str, placeholder_id: UUID | None = None
 ) -> bool:
     """Create a submission's job, and fail it at once. Return False if its document exists already."""
-    now = context.clock()
-    submission = submission.received_with(context.settings)
+    environment = environment_of(context)
     try:
         with transaction():
-            accepted = records.accept_submission(
-                submission,
+            accepted = accept_message(
+                submission.received_with(context.settings),
+                environment,
                 initiator=initiator,
-                now=now,
-                due_at=now + LEASE,
-                placeholder_id=placeholder_id,
+                due_at=environment.now + LEASE,
                 corrects=Corrects.NEVER,
+                placeholder_id=placeholder_id,
             )
             if accepted.created:
                 apply(context, accepted.snapshot, Failed(error=error, initiator=initiator))

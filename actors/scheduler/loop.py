@@ -48,6 +48,7 @@ _ACTOR_BY_STATE: Final[Mapping[JobState, ActorName]] = {
 _ACTOR_BY_FOLLOW_UP: Final[Mapping[str, ActorName]] = {
     FollowUpKind.MISSING_FILES: "fetch_missing_files",
     FollowUpKind.ZERO_COST: "recheck_zero_costs",
+    FollowUpKind.VERSIONS: "review_versions",
 }
 
 

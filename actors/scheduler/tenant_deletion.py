@@ -103,6 +103,7 @@ def _blank_records(context: Context, tenant: str) -> Iterator[None]:
     yield from records.delete_budgets(tenant)
     yield from audit.blank_audit_log(tenant)
     yield from records.blank_jobs(tenant)
+    yield from records.delete_versioned_files(tenant)
     yield from records.delete_other_events(tenant)
     records.blank_token_users(tenant)
     yield from _drop_dead_letters(context, tenant)

@@ -9,8 +9,9 @@ from typing import Final
 from structlog.contextvars import bind_contextvars
 
 from actors.context import LEASE, Context, log
-from actors.recovery.refusals import refuse_deleted_id
-from actors.transitions import apply, continue_with
+from actors.recovery.refusals import refuse_without_dead_letter
+from actors.steps.file_versions import review_file
+from actors.transitions import apply, continue_with, environment_of
 from domain.errors import (
     NotFound,
     RequestConflict,
@@ -25,6 +26,7 @@ from domain.job.callers import Caller
 from domain.job.states import WAITING, JobState
 from domain.job.submission import Submission
 from domain.wire.dead_letters import DEAD_SUBMISSION
+from domain.wire.submit_message import SubmitMessage
 from models.db.database import transaction
 from models.jobs import records
 from models.jobs.corrections import Corrects, clear_pending_bytes, superseded_files
@@ -41,9 +43,10 @@ from models.storage.sources import allowed_paths, is_remote, read_source
 from models.storage.store import CHUNK_BYTES, staged_path
 from models.storage.usage import check_not_full, enforce_quota, has_room
 from models.tables import Document, Job
+from models.versions.files import SUBMITTER
+from models.versions.messages import ObsoleteVersion, accept_deletion, accept_message
 from parsegate.egress.source_downloads import DEADLINE_S
 
-SUBMITTER: Final = "submit message"
 FETCH_LEASE: Final = timedelta(seconds=DEADLINE_S + 60.0)
 """Longer than a fetch can take, so that the scheduler does not start a second one."""
 SOURCES_BUSY: Final = "Waiting for other source downloads to finish."
@@ -53,17 +56,24 @@ OUTAGE_RETRY_S: Final = 10.0
 """The retry delay while the object store that holds a source is unavailable."""
 
 
-def receive_submission(context: Context, submission: Submission) -> None:
-    """Handle a submit message with `submit_document`.
+def receive_submission(context: Context, message: SubmitMessage) -> None:
+    """Handle a submit message: delete a file's versions, or go on with `submit_document`.
 
-    A message for a deleted or blocked id is refused without a dead letter, which would keep its source and metadata.
+    A message for an obsolete version, or for a deleted or blocked id, is refused without a dead letter. That would keep
+    its source and metadata.
     """
+    if message.delete:
+        review_file(context, accept_deletion(message, context.clock()).file_id)
+        return
     try:
-        submit_document(context, submission)
+        submit_document(context, message)
+    except ObsoleteVersion as error:
+        refuse_without_dead_letter(context, message, f"Document {message.document_id} was refused. {error}")
     except RequestConflict:
-        if not records.is_deleted(submission.document_uuid):
+        if not records.is_deleted(message.document_uuid):
             raise
-        refuse_deleted_id(context, submission, initiator=SUBMITTER)
+        advice = "Submit it with a new document_id." if message.version is None else "Send a higher version."
+        refuse_without_dead_letter(context, message, f"Document {message.document_id} was deleted. {advice}")
 
 
 def submit_document(context: Context, submission: Submission) -> None:
@@ -76,10 +86,11 @@ def submit_document(context: Context, submission: Submission) -> None:
         RequestConflict: the `document_id` was deleted, or belongs to a different submission that cannot be corrected.
         StoreUnavailable: the submission is not durable, so the message must not be acknowledged.
     """
-    now = context.clock()
+    environment = environment_of(context)
+    now = environment.now
     submission = submission.received_with(context.settings)
-    accepted = records.accept_submission(
-        submission, initiator=SUBMITTER, now=now, due_at=now + FETCH_LEASE, corrects=Corrects.IF_NEW
+    accepted = accept_message(
+        submission, environment, initiator=SUBMITTER, due_at=now + FETCH_LEASE, corrects=Corrects.IF_NEW
     )
     snapshot = accepted.snapshot
     job = accepted.job
@@ -100,6 +111,9 @@ def submit_document(context: Context, submission: Submission) -> None:
     if not accepted.created and job.job_id == accepted.job.job_id:
         record_repeat(job, Caller.OTHER, now, submission.correlation_id)
         log.info("duplicate submission", job_id=str(job.job_id), document_id=str(submission.document_id))
+    if job.document.versioned_file_id is not None:
+        review_file(context, job.document.versioned_file_id)
+        snapshot = get_snapshot(job.job_id)
     fetch_source(context, snapshot)
 
 

@@ -121,6 +121,11 @@ class Change:
         return next((attempt for attempt in self.snapshot.recent if attempt.state not in ATTEMPT_FINAL), None)
 
     @property
+    def ends_job(self) -> bool:
+        """True if this change takes the job to a final state."""
+        return self.job.get("state") in FINAL
+
+    @property
     def wakes_duplicates(self) -> bool:
         """True if the job stops doing its work, so that duplicates can copy its result or take over."""
         job = self.snapshot.job

@@ -1,4 +1,4 @@
-"""Follow-ups: free requests to the provider that continue after a result is stored or a cost is settled.
+"""Follow-ups: free work that continues apart from a job's state, as after a result is stored or a cost is settled.
 
 Each schedule depends only on the follow-up's age, so a lost or repeated message does not change it.
 """
@@ -25,6 +25,8 @@ class FollowUpKind(StrEnum):
     """Some of the result's files could not be downloaded."""
     ZERO_COST = "zero_cost"
     """An attempt was settled at a reported cost of 0, which the provider may still correct."""
+    VERSIONS = "versions"
+    """The job's document is a version of a file, and others may have become obsolete."""
 
 
 def download_delay(age: timedelta) -> timedelta:

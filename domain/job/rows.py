@@ -18,6 +18,7 @@ class DocumentRow(Protocol):
     raw_sha256: str | None
     raw_bytes: int | None
     deleted_at: datetime | None
+    file_version: int | None
 
 
 class JobRow(Protocol):

@@ -4,7 +4,7 @@ import json
 import posixpath
 import re
 from hashlib import sha256
-from typing import Annotated, Any, Final, NamedTuple
+from typing import Annotated, Any, Final, NamedTuple, Self
 from urllib.parse import unquote
 from uuid import UUID
 
@@ -137,7 +137,7 @@ class Submission(BaseModel):
     def _add_intended_tag(cls, tags: tuple[str, ...]) -> tuple[str, ...]:
         return with_intended_local_only_tag(tags)
 
-    def received_with(self, settings: Settings) -> Submission:
+    def received_with(self, settings: Settings) -> Self:
         """A copy that falls back on a process's settings. Its fingerprint is the same, so a repeat survives them."""
         copy = self.model_copy()
         copy._receiver_settings = settings
@@ -213,7 +213,7 @@ class Submission(BaseModel):
         # Fields added in later releases are omitted when unset, so that stored fingerprints stay valid.
         unset = {name for name in ("mode", "metadata", "split") if not getattr(self, name)}
         unset |= set() if self.routing is Routing.AUTO else {"routing"}
-        fields = self.model_dump(mode="json", exclude=_NOT_IN_FINGERPRINT | unset)
+        fields = self.model_dump(mode="json", include=set(Submission.model_fields) - _NOT_IN_FINGERPRINT - unset)
         fields["content_sha256"] = content_sha256
         return sha256(json.dumps(fields, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
 

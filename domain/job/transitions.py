@@ -54,7 +54,16 @@ def decide(snapshot: Snapshot, event: events.Event, now: datetime) -> Change | N
         return None
     if "message" in change.job:
         change.job["message_code"] = None
+    if _concerns_other_versions(change):
+        change.follow_ups.append(FollowUpKind.VERSIONS)
     return change
+
+
+def _concerns_other_versions(change: Change) -> bool:
+    """Whether the job is a version's, and changes in a way that the rules of `domain.job.versions` look at."""
+    if change.snapshot.job.document.file_version is None:
+        return False
+    return change.ends_job or "raw_sha256" in change.document or "tags" in change.job
 
 
 @singledispatch

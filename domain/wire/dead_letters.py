@@ -22,6 +22,7 @@ from domain.ids import DEFAULT_TENANT, external_id, internal_id, is_plain_text
 from domain.job.submission import Submission
 from domain.wire.messages import QUEUES, Message, MessageRefused, validate_message
 from domain.wire.strict_json import parse_json
+from domain.wire.submit_message import SubmitMessage
 
 REASON_HEADER: Final = "x-parsegate-reason"
 DATA_HEADER: Final = "x-parsegate-data"
@@ -160,6 +161,9 @@ def read_refused(letter: DeadLetter) -> RefusedSubmission:
         with suppress(ValidationError):
             alone = Submission.model_validate({"document_id": letter.placeholder_id, name: fields[name]})
             owner[name] = getattr(alone, name)
+    with suppress(ValidationError):
+        version = SubmitMessage.model_validate({name: fields.get(name) for name in ("version_of", "version")})
+        owner.setdefault("document_id", version.document_id)
     return RefusedSubmission(letter, owner)
 
 

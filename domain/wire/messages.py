@@ -20,6 +20,7 @@ from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import Submission
 from domain.settings import Mode
 from domain.wire.strict_json import parse_json, write_json
+from domain.wire.submit_message import SubmitMessage
 from domain.wire.webhook_003 import MAX_003_FIELD_CHARS, Status003
 
 MAX_BODY_BYTES: Final = 1024 * 1024
@@ -130,6 +131,7 @@ ActorName = Literal[
     "fetch_missing_files",
     "recheck_zero_costs",
     "refresh_versions",
+    "review_versions",
     "erase_document",
     "notify",
 ]
@@ -147,7 +149,7 @@ class ActorSpec:
 
 
 ACTORS: Final[Mapping[ActorName, ActorSpec]] = {
-    "submit_document": ActorSpec("submit", Submission),
+    "submit_document": ActorSpec("submit", SubmitMessage),
     "fetch_source": ActorSpec("submit", JobMessage),
     "check_budget": ActorSpec("budget-check", JobMessage),
     "check_waiting": ActorSpec("budget-check", QueueMessage),
@@ -161,6 +163,7 @@ ACTORS: Final[Mapping[ActorName, ActorSpec]] = {
     "fetch_missing_files": ActorSpec("result-ingest", JobMessage),
     "recheck_zero_costs": ActorSpec("result-ingest", JobMessage),
     "refresh_versions": ActorSpec("result-ingest", QueueMessage),
+    "review_versions": ActorSpec("result-ingest", JobMessage),
     "erase_document": ActorSpec("result-ingest", DocumentMessage),
     "notify": ActorSpec("notify", DeliveryMessage),
 }
@@ -234,7 +237,7 @@ def validate_message(body: bytes, queue: str, exchange: str = "") -> Message:
         return _plain_submission(fields, body)
     actor_name = _actor_of_queue(fields.get("actor_name"), queue)
     spec = ACTORS[actor_name]
-    if exchange == SUBMIT_EXCHANGE and spec.payload is not Submission:
+    if exchange == SUBMIT_EXCHANGE and spec.payload is not SubmitMessage:
         raise MessageRefused(f"actor_name {_short_repr(actor_name)} is not allowed on the exchange {exchange}")
     queue_name = fields.get("queue_name")
     if not isinstance(queue_name, str) or queue_name.removesuffix(".DQ") != queue:
@@ -249,8 +252,8 @@ def validate_message(body: bytes, queue: str, exchange: str = "") -> Message:
     if not isinstance(timestamp, int) or isinstance(timestamp, bool):
         raise MessageRefused("message_timestamp must be a whole number of milliseconds")
     kwargs = check_payload(spec, fields.get("kwargs"))
-    if spec.payload is Submission:
-        _check_envelope(fields, Submission.model_validate(kwargs))
+    if spec.payload is SubmitMessage:
+        _check_envelope(fields, SubmitMessage.model_validate(kwargs))
     return Message(actor_name, kwargs, message_id, timestamp)
 
 
@@ -286,10 +289,10 @@ def check_payload(spec: ActorSpec, kwargs: object, *, prefix: str = "kwargs.") -
     if not isinstance(kwargs, dict):
         raise MessageRefused("kwargs must be an object")
     try:
-        payload = read_submission(kwargs) if spec.payload is Submission else spec.payload.model_validate(kwargs)
+        payload = spec.payload.model_validate(normalize_fields(kwargs) if spec.payload is SubmitMessage else kwargs)
     except ValidationError as error:
         raise MessageRefused(describe_validation_error(error)) from None
-    if isinstance(payload, Submission):
+    if isinstance(payload, SubmitMessage):
         _check_submission(payload, prefix)
     try:
         return payload.model_dump(mode="json", exclude_unset=True)
@@ -297,9 +300,10 @@ def check_payload(spec: ActorSpec, kwargs: object, *, prefix: str = "kwargs.") -
         raise MessageRefused(f"kwargs cannot be serialized as JSON: {type(error).__name__}") from None
 
 
-def _check_submission(submission: Submission, prefix: str) -> None:
-    if submission.source is None:
-        raise MessageRefused(f"{prefix}source is required; set it to the document's URL")
+def _check_submission(submission: SubmitMessage, prefix: str) -> None:
+    if submission.source is None and not submission.delete:
+        other_way = "" if submission.version is None else f", or set {prefix}delete to true to delete the file"
+        raise MessageRefused(f"{prefix}source is required; set it to the document's URL{other_way}")
     if submission.mode not in (None, Mode.LOCAL):
         raise MessageRefused(f"{prefix}mode can only be mock in a message; set another over HTTP with an admin token")
     if submission.only_if_local or submission.upload_local:
@@ -307,7 +311,7 @@ def _check_submission(submission: Submission, prefix: str) -> None:
 
 
 def read_submission(fields: Mapping[str, Any]) -> Submission:
-    """Build a submission from the JSON values of a request or a message. Raises `ValidationError`."""
+    """Build a submission from the JSON values of an HTTP request. Raises `ValidationError`."""
     return Submission.model_validate(normalize_fields(fields))
 
 

@@ -10,7 +10,7 @@ from domain.job.submission import Submission, raw_path
 from models.admin.audit_log import ChangeKind
 from models.db.compiled_queries import create_once
 from models.db.database import transaction
-from models.jobs.records import is_deleted, latest_job
+from models.jobs.records import find_document, latest_job
 from models.outbox.service_events import ServiceEvents
 from models.storage.deletion_notices import DeletedDocument, announce_deletion
 from models.storage.erasures import DELETED_FILENAME
@@ -46,12 +46,17 @@ def block_id(named: Submission, *, initiator: str, now: datetime, events: Servic
             )
 
 
+def is_blocked(named: Submission) -> bool:
+    """Whether the `document_id` of a submission is blocked in its tenant."""
+    document = find_document(named.document_uuid)
+    if document is None or document.deleted_at is None or document.tenant != named.tenant:
+        return False
+    return latest_job(document.document_id) is None
+
+
 def is_blocked_by_user(message: Submission) -> bool:
     """Whether a private token of the message's user has blocked its id.
 
     Such a block has a private id, so that it binds no other user. The message's own id therefore does not meet it.
     """
-    if message.user_id == NO_USER:
-        return False
-    private_uuid = message.as_private(has_private_id=True).document_uuid
-    return is_deleted(private_uuid) and latest_job(private_uuid) is None
+    return message.user_id != NO_USER and is_blocked(message.as_private(has_private_id=True))

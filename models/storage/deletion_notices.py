@@ -28,13 +28,17 @@ class DeletedDocument:
         return cls(document.tenant, document_id, document.given_user_id)
 
 
+def audit_deletion(deleted: DeletedDocument, kind: ChangeKind, *, initiator: str, why: str, now: datetime) -> None:
+    """Add the audit entry, from which an operator repeats the deletion after a restore."""
+    owner = {"tenant": deleted.tenant, "user_id": None if deleted.user_id == NO_USER else str(deleted.user_id)}
+    record_change(kind, str(deleted.document_id), initiator=initiator, now=now, before=owner, after=why)
+
+
 def announce_deletion(
     deleted: DeletedDocument, kind: ChangeKind, *, initiator: str, why: str, now: datetime, events: ServiceEvents
 ) -> None:
     """Add the audit entry and the event. Call it in the transaction that deletes the document or blocks its id."""
+    audit_deletion(deleted, kind, initiator=initiator, why=why, now=now)
     document_id = str(deleted.document_id)
-    user_id = str(deleted.user_id)
-    owner = {"tenant": deleted.tenant, "user_id": None if deleted.user_id == NO_USER else user_id}
-    record_change(kind, document_id, initiator=initiator, now=now, before=owner, after=why)
-    data = {"tenant": deleted.tenant, "document_id": document_id, "user_id": user_id}
+    data = {"tenant": deleted.tenant, "document_id": document_id, "user_id": str(deleted.user_id)}
     events.publish(EventType.DELETION_REQUESTED, document_id, data, now)

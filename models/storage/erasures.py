@@ -33,6 +33,8 @@ from models.tables import Delivery, Document, ErasedItem, Erasure, History, Job,
 from models.tenants.closure import is_being_deleted
 
 DELETED_MESSAGE: Final = "its document was deleted"
+RETENTION: Final = "retention"
+"""The `asked_by` of a document that expired."""
 FIRST_RETRY: Final = timedelta(seconds=60)
 """When the scheduler picks up an erasure whose message was lost."""
 DELETED_FILENAME: Final = "deleted"
@@ -145,7 +147,7 @@ def open_expired_erasure(document_id: UUID, until: datetime, *, why: str, now: d
             .exists()
         ):
             return False
-        _delete(document_id, initiator="retention", why=why, now=now, is_routine=True)
+        _delete(document_id, initiator=RETENTION, why=why, now=now, is_routine=True)
         return True
 
 

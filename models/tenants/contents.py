@@ -18,7 +18,7 @@ from models.db.database import reading
 from models.outbox.deliveries import EVENTS
 from models.service_tables import Token
 from models.storage.erasures import Removal
-from models.tables import Budget, Delivery, Document, ErasedItem, Erasure, Job, LocalChoice, UploadFile
+from models.tables import Budget, Delivery, Document, ErasedItem, Erasure, Job, LocalChoice, UploadFile, VersionedFile
 
 BATCH: Final = 200
 """Rows per transaction. On SQLite, other writers wait for it."""
@@ -65,9 +65,8 @@ def count_contents(tenant: str) -> Contents:
 def has_existed(tenant: str) -> bool:
     """True if any record names the tenant."""
     with reading():
-        has_rows = any(
-            table.select().where(table.tenant == tenant).exists() for table in (Job, Token, UploadFile, LocalChoice)
-        )
+        tables = (Job, Token, UploadFile, LocalChoice, VersionedFile)
+        has_rows = any(table.select().where(table.tenant == tenant).exists() for table in tables)
         return has_rows or bool(find_budgets(tenant))
 
 

@@ -18,7 +18,18 @@ from models.money.stored_entries import BATCH as USAGE_BATCH
 from models.money.stored_entries import store_changed_entries
 from models.service_tables import Endpoint, RejectedWebhook, Token
 from models.storage.erasures import DELETED_MESSAGE, blank_texts
-from models.tables import Attempt, Batch, Budget, BudgetWindow, Delivery, Document, Job, JobWebhook, LedgerEntry
+from models.tables import (
+    Attempt,
+    Batch,
+    Budget,
+    BudgetWindow,
+    Delivery,
+    Document,
+    Job,
+    JobWebhook,
+    LedgerEntry,
+    VersionedFile,
+)
 from models.tenants.contents import BudgetOwner, find_budgets, in_batches, job_batches, own_tokens
 
 BUDGETS_PER_TRANSACTION: Final = 20
@@ -63,6 +74,8 @@ def blank_jobs(tenant: str) -> Iterator[None]:
 def _blank_ids(document_ids: Sequence[UUID]) -> None:
     is_listed = Document.document_id.in_(document_ids)
     Document.update(external_id=None).where(is_listed, Document.external_id.is_null(False)).execute()
+    is_version = Document.versioned_file_id.is_null(False)
+    Document.update(versioned_file_id=None, file_version=None).where(is_listed, is_version).execute()
     is_named = Document.external_user_id.is_null() | (Document.external_user_id != DELETED_USER)
     Document.update(external_user_id=DELETED_USER).where(is_listed, Document.user_id != NO_USER, is_named).execute()
 
@@ -74,6 +87,15 @@ def _blank_tags(jobs: Sequence[Job]) -> None:
     other_ids = {job.job_id for job in tagged} - local_ids
     Job.update(tags=[LOCAL_ONLY_TAG]).where(Job.job_id.in_(local_ids)).execute()
     Job.update(tags=[]).where(Job.job_id.in_(other_ids)).execute()
+
+
+def delete_versioned_files(tenant: str) -> Iterator[None]:
+    """Free the names that the tenant's messages gave as `version_of`."""
+    query = VersionedFile.select(VersionedFile.file_id).where(VersionedFile.tenant == tenant)
+    for files in in_batches(query, VersionedFile.file_id):
+        with transaction():
+            VersionedFile.delete().where(VersionedFile.file_id.in_([file.file_id for file in files])).execute()
+        yield
 
 
 def blank_token_users(tenant: str) -> None:

@@ -11,15 +11,18 @@ from pika.exceptions import AMQPError, ChannelClosedByBroker
 
 from domain.config.servers import BLOCKED_TIMEOUT_S, classify_broker_error
 from domain.errors import RequestConflict, RequestRejected
-from domain.job.submission import Submission
 from domain.settings import Settings
 from domain.wire.messages import QUEUES, validate_message
+from domain.wire.submit_message import SubmitMessage
 from models.admin.amqp_url import read_amqp_url
 from models.admin.pika_patch import ignore_undecodable_headers
+from models.admin.runtime_settings import instance_id
 from models.db.database import server_now
-from models.jobs.records import accept_submission
+from models.jobs.corrections import Corrects
+from models.lifecycle import Environment
+from models.versions.files import SUBMITTER
+from models.versions.messages import accept_deletion, accept_message
 
-SUBMITTER: Final = "submit message"
 _QUEUE: Final = "submit"
 _NOT_FOUND: Final = 404
 
@@ -60,10 +63,14 @@ def _record(settings: Settings, body: bytes, exchange: str) -> bool:
         return False
     if message.actor_name != "submit_document":
         return False
-    submission = Submission.model_validate(message.kwargs).received_with(settings)
+    submission = SubmitMessage.model_validate(message.kwargs).received_with(settings)
     now = server_now()
     try:
-        accept_submission(submission, initiator=SUBMITTER, now=now, due_at=now)
+        if submission.delete:
+            accept_deletion(submission, now)
+        else:
+            environment = Environment(now, instance_id(now), exchange=True)
+            accept_message(submission, environment, initiator=SUBMITTER, due_at=now, corrects=Corrects.ALWAYS)
     except (RequestConflict, RequestRejected) as error:
         log.warning("waiting submission rejected", document_id=str(submission.document_id), error=str(error))
         return False

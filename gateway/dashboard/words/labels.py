@@ -151,6 +151,7 @@ LABELS: Final[Mapping[str, Mapping[str, str]]] = {
         "fetch_missing_files": "Fetch missing files",
         "recheck_zero_costs": "Check a zero bill",
         "refresh_versions": "Check parser versions",
+        "review_versions": "Check the file's other versions",
         "erase_document": "Delete the document",
         "notify": "Send an event",
     },

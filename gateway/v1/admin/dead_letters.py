@@ -12,11 +12,11 @@ from domain.errors import NotFound
 from domain.ids import CallerId
 from domain.job.price_fields import refuse_ignored
 from domain.job.states import FINAL, JobState
-from domain.job.submission import Submission
 from domain.money.amounts import ZERO, Millicredits, to_credits, to_usd
 from domain.money.upper_bounds import has_unknown_options
 from domain.wire.dead_letters import DEAD_SUBMISSION, DeadLetter
 from domain.wire.messages import QUEUES, Message
+from domain.wire.submit_message import SubmitMessage
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.loose_fields import read_loose_fields
@@ -205,7 +205,7 @@ def estimate_replay(summary: LetterSummary) -> ReplayEstimate:
         ids = () if failed is None else (failed.document.external_id, failed.job_id)
         return ReplayEstimate(ZERO, "the message would be rejected again", *ids)
     if message.actor_name == "submit_document":
-        return _estimate_submission_replay(Submission.model_validate(message.kwargs))
+        return _estimate_submission_replay(SubmitMessage.model_validate(message.kwargs))
     if "job_id" in message.kwargs:
         return _estimate_job_replay(summary.queue, UUID(message.kwargs["job_id"]))
     document_id = UUID(message.kwargs["document_id"]) if "document_id" in message.kwargs else None
@@ -213,7 +213,9 @@ def estimate_replay(summary: LetterSummary) -> ReplayEstimate:
     return ReplayEstimate(ZERO, "this type of message is never billable", job.document.given_id if job else document_id)
 
 
-def _estimate_submission_replay(submission: Submission) -> ReplayEstimate:
+def _estimate_submission_replay(submission: SubmitMessage) -> ReplayEstimate:
+    if submission.delete:
+        return ReplayEstimate(ZERO, "the message deletes versions of a file, which is free", submission.document_id)
     if is_deleted(submission.document_uuid):
         return ReplayEstimate(
             ZERO, "the request would be refused because its document was deleted", submission.document_id

@@ -17,6 +17,7 @@ from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import Submission, UrlText
 from domain.settings import Mode, Settings
 from domain.wire.messages import describe_validation_error, normalize_fields, read_submission
+from domain.wire.submit_message import VERSION_FIELDS
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text, parse_json, parse_json_body
 from gateway.http.form_parts import WholeTag, decode_tag_array
@@ -118,6 +119,11 @@ class SubmissionValidator:
         """
         values = normalize_fields(fields)
         unknown = sorted(set(values) - FIELDS - {"source_url"})
+        if version_fields := [name for name in VERSION_FIELDS if name in unknown]:
+            raise RequestRejected(
+                f"The field {version_fields[0]!r} is only for submit messages. Over HTTP, give each version of a file "
+                "its own document_id. The parser's version is options.version."
+            )
         if unknown:
             raise RequestRejected(f"Unknown field {unknown[0][:80]!r}. Valid fields: {', '.join(sorted(FIELDS))}.")
         values["tenant"] = _tenant(req, values.get("tenant"))

@@ -69,17 +69,21 @@ def test_the_guide_works_as_written_and_ctrl_c_leaves_nothing(tmp_path):
         with Program("-euc", in_checkout + consume, folder=tmp_path, executable="bash") as consumer:
             consumer.wait_for("^ready")
             run_commands(in_checkout + publish)
-            consumer.wait_for("^indexed report-v1")
+            consumer.wait_for("^indexed report@1")
             output = run_commands(in_checkout + "".join(commands))
             assert "steady growth" in output
             assert re.search(r"^204\n401\n2 signature.wrong", output, re.MULTILINE)
 
             run_commands(in_checkout + update)
-            consumer.wait_for("^indexed report-v2")
+            consumer.wait_for("^removed report@1")
+            jobs = json.loads(run_commands(in_checkout + "parsegate jobs list -q report- --json"))["items"]
+            assert [job["filename"] for job in jobs if "@" in job["document_id"]] == ["report-2.pdf"]
             run_commands(in_checkout + delete)
-            consumer.wait_for("^removed report-v1")
-        jobs = json.loads(run_commands(in_checkout + "parsegate jobs list -q report-v --json"))["items"]
-        assert [job["filename"] for job in jobs] == ["report-v2.pdf"]
+            consumer.wait_for("^removed report@2")
+
+        # The demo prints the event of a late version, whose document is deleted by then.
+        run_commands(in_checkout + update.replace('"version": 2', '"version": 3'))
+        demo.wait_for(r"document\.failed +report@3")
 
         run_commands(demo.wait_for(r"^  (curl .*)")[1])
         demo.wait_for(r"document\.parsed +README\.md")

@@ -10,6 +10,7 @@ from pydantic import TypeAdapter
 from domain.job.submission import Submission
 from domain.wire.events import EVENT_DATA_TYPES, EventType
 from domain.wire.messages import EVENTS_EXCHANGE, SUBMIT_EXCHANGE
+from domain.wire.submit_message import VERSION_FIELDS, SubmitMessage
 from tests.support.docs.reference_tables import NOTE, table
 
 EVENTS: Final[Mapping[EventType, str]] = {
@@ -54,32 +55,29 @@ def _events_section(form: Any) -> str:
 
 def request_fields_page() -> str:
     """Render the request fields page."""
-    about = dict(re.findall(r"^ {4}(\w+): (.+(?:\n {8}.+)*)", inspect.cleandoc(Submission.__doc__ or ""), re.MULTILINE))
-    schema = Submission.model_json_schema()
-    rows = []
-    for name, field_schema in schema["properties"].items():
-        default = (
-            "required"
-            if name in schema["required"]
-            else f"`{field_schema['default']}`"
-            if field_schema.get("default")
-            else ""
-        )
-        rows.append(
-            (
-                f"`{name}`",
-                _kind(field_schema, schema["$defs"]),
-                default,
-                " ".join(about[name].split()).replace("``", "`"),
-            )
-        )
     return (
         f"{NOTE}# Request fields\n\nThese fields are the JSON of a message to the `{SUBMIT_EXCHANGE}` exchange, "
         "or the JSON body or form of `POST /v1/documents`. Over HTTP, `document_id` is optional, and `source` is "
         "replaced by `source_url` or a `file` part. A message requires a `source`. "
         "In JSON, `null` means that a field is not set, and `[]` may stand for an empty object.\n\n"
-        f"{table(('Field', 'Type', 'Default', 'Description'), *rows)}"
+        f"{_fields_table(Submission, Submission.model_fields)}\n## Versions\n\n"
+        "Only a message can [save or delete a version of a file](../versions.md). It then has no `document_id`.\n\n"
+        f"{_fields_table(SubmitMessage, VERSION_FIELDS)}"
     )
+
+
+def _fields_table(model: Any, names: Iterable[str]) -> str:
+    about = dict(re.findall(r"^ {4}(\w+): (.+(?:\n {8}.+)*)", inspect.cleandoc(model.__doc__), re.MULTILINE))
+    schema = model.model_json_schema()
+    rows = []
+    for name in names:
+        field_schema = schema["properties"][name]
+        default = f"`{field_schema['default']}`" if field_schema.get("default") else ""
+        if name in schema["required"]:
+            default = "required"
+        description = " ".join(about[name].split()).replace("``", "`")
+        rows.append((f"`{name}`", _kind(field_schema, schema["$defs"]), default, description))
+    return table(("Field", "Type", "Default", "Description"), *rows)
 
 
 def _kind(said: Mapping[str, Any], known: Mapping[str, Any] | None = None) -> str:
@@ -99,7 +97,10 @@ def _kind(said: Mapping[str, Any], known: Mapping[str, Any] | None = None) -> st
 
 def asyncapi() -> dict[str, Any]:
     """Build the AsyncAPI 3.0 document."""
-    kwargs = Submission.model_json_schema(ref_template="#/components/schemas/{model}")
+    kwargs = SubmitMessage.model_json_schema(ref_template="#/components/schemas/{model}")
+    kwargs["title"] = Submission.__name__
+    kwargs["description"] = "\n\n".join(inspect.cleandoc(model.__doc__) for model in (Submission, SubmitMessage))
+    kwargs["anyOf"] = [{"required": kwargs.pop("required")}, {"required": ["version_of", "version"]}]
     schemas = kwargs.pop("$defs", {})
     text = {"type": "string"}
     message = {

@@ -373,3 +373,32 @@ def test_async_client_blocks(site):
             return await client.delete_document("a", block_unseen=True)
 
     assert asyncio.run(block()).outcome == "blocked"
+
+
+def test_admin_who_names_no_tenant_is_not_told_that_a_customers_document_is_blocked(site):
+    parse(site, "a", tenant="acme")
+    admin = token(site, TokenScope.ADMIN)
+    assert delete(site, "a", admin, block_unseen=True).status_code == 404
+    assert audited(ChangeKind.DOCUMENT_BLOCKED) == []
+    assert delete(site, "a", admin, block_unseen=True, tenant="default").json()["outcome"] == "blocked"
+    assert delete(site, "a", admin, block_unseen=True).status_code == 404
+    assert delete(site, "a", token(site, tenant="globex"), block_unseen=True).json()["outcome"] == "blocked"
+    assert living_ids() == ["a"]
+    assert delete(site, "a", admin, tenant="acme").json()["outcome"] == "deleted"
+    assert delete(site, "a", admin, block_unseen=True).json()["outcome"] == "blocked"
+
+
+def test_admin_who_names_no_tenant_deletes_its_own_tenants_document_beside_a_namesake(site):
+    parse(site, "a", tenant="acme")
+    parse(site, "a")
+    assert delete(site, "a", token(site, TokenScope.ADMIN), block_unseen=True).json()["outcome"] == "deleted"
+    assert deletion_events(site) == [("default", "a", str(NO_USER))]
+
+
+def test_private_id_that_names_an_upload_and_a_messages_document_deletes_both(site):
+    ann = token(site, user_id="ann", is_private=True)
+    upload(site, "a", ann).raise_for_status()
+    parse(site, "a", user_id="ann")
+    assert living_ids() == ["a", "a"]
+    assert delete(site, "a", ann).json()["outcome"] == "deleted"
+    assert (living_ids(), site.gateway.files()) == ([], set())

@@ -58,7 +58,7 @@ def snapshot(state, attempt_state=None, *, queue_rank=None, raw_sha256=None, **c
         pages_guessed=False,
         paid_pages=0,
         erased_at=None,
-        document=SimpleNamespace(raw_sha256=raw_sha256),
+        document=SimpleNamespace(raw_sha256=raw_sha256, file_version=None),
     )
     attempt = {
         "attempt_id": A,
