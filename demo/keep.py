@@ -6,8 +6,10 @@ import sysconfig
 from contextlib import suppress
 from pathlib import Path
 
+import httpx
+
 from demo.deployment import LOOPBACK, Deployment
-from demo.pipeline import Pipeline
+from demo.pipeline import Event, Pipeline
 from demo.story import print_event
 from tests.support.system.private_run import Interrupted
 from tests.support.system.servers import ROOT
@@ -23,7 +25,16 @@ def keep_running(deployment: Deployment, pipeline: Pipeline) -> None:
         _print_access(deployment)
         while True:
             event = pipeline.wait_for(pipeline.receive, what="an event", timeout_s=math.inf)
-            print_event(event, pipeline.job_of(event)["filename"] or event["data"]["document_id"])
+            print_event(event, _name_in(event, pipeline))
+
+
+def _name_in(event: Event, pipeline: Pipeline) -> str:
+    """The file's name, or the document's id if it has none, as after its deletion."""
+    try:
+        filename = pipeline.job_of(event)["filename"]
+    except httpx.HTTPStatusError:
+        filename = None
+    return str(filename or event["data"]["document_id"])
 
 
 def _print_access(deployment: Deployment) -> None:
