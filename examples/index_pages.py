@@ -3,15 +3,17 @@
     AMQP_URL=amqp://events:PASSWORD@rabbitmq:5672/parsegate PARSEGATE_URL=http://gateway:8080 PARSEGATE_TOKEN=pg_... \\
         python examples/index_pages.py index.db
 
-The token needs the scope `read` for one tenant, or `admin` for all. Run one copy: two would share the events.
+The token needs the scope `read`, with `all_tenants` to follow every tenant. Run one copy: two would share the events.
 The index is the SQLite table `page`. To use a search engine or a vector store instead, change the class `Index`.
 
 Events can arrive twice, late and out of order, so `document.parsed` only notes that a result is to be fetched.
 The server then has the last word: it gives the current result, or 410 if the document was deleted meanwhile.
+Each time it connects, the program also compares the index with the server, because it may have missed events.
 """
 
 import json
 import logging
+import math
 import os
 import sqlite3
 import sys
@@ -31,8 +33,10 @@ QUEUE = "events.index"
 QUEUE_ARGUMENTS = {"x-queue-type": "quorum", "x-delivery-limit": 2**31 - 1}
 """RabbitMQ 4 would otherwise drop an event after 20 deliveries, as when this program crashes at each start."""
 EVENT_TYPES = ("document.parsed", "deletion.requested", "tenant.deleted")
+JOB_FIELDS = ("tenant", "user_id", "document_id", "job_id", "finished_at")
 IDLE_S = 1
 RECONNECT_S = 2
+REPAIR_RETRY_S = 10
 MAX_RETRY_S = 300
 
 # Private tokens let the users of one tenant choose the same `document_id`, so the user is part of the key.
@@ -43,6 +47,9 @@ CREATE TABLE IF NOT EXISTS page (
     tenant, user_id, document_id, page_number, markdown, provenance, parsed_at,
     PRIMARY KEY (tenant, user_id, document_id, page_number)
 );
+CREATE TABLE IF NOT EXISTS document (
+    tenant, user_id, document_id, job_id, parsed_at, PRIMARY KEY (tenant, user_id, document_id)
+);
 CREATE TABLE IF NOT EXISTS pending (
     tenant, user_id, document_id, job_id PRIMARY KEY, parsed_at, tries DEFAULT 0, due_at
 );
@@ -50,15 +57,31 @@ CREATE INDEX IF NOT EXISTS pending_by_time ON pending (due_at);
 """
 
 log = logging.getLogger("index")
+Key = tuple[str, str, str]
+
+
+def key_of(data: Mapping[str, Any]) -> Key:
+    return data["tenant"], data["user_id"], data["document_id"]
 
 
 class Index:
-    """The pages, and the results that are yet to be fetched. Each change is durable when its method returns."""
+    """The pages, the job that each document's came from, and the results that are yet to be fetched.
+
+    Each change is durable when its method returns.
+    """
 
     def __init__(self, database: sqlite3.Connection) -> None:
         self._database = database
         database.row_factory = sqlite3.Row
         database.executescript(SCHEMA)
+
+    def documents(self) -> dict[Key, dict[str, Any]]:
+        return {key_of(row): dict(row) for row in self._database.execute("SELECT * FROM document")}
+
+    def documents_without_job(self) -> set[Key]:
+        """Those that another program has indexed."""
+        columns = "SELECT tenant, user_id, document_id FROM"
+        return {key_of(row) for row in self._database.execute(f"{columns} page EXCEPT {columns} document")}
 
     def add_pending(self, data: Mapping[str, Any], parsed_at: str) -> None:
         with self._database:
@@ -86,6 +109,9 @@ class Index:
     def replace_pages(self, pending: Mapping[str, Any], result: Result) -> None:
         with self._database:
             self._database.execute(f"DELETE FROM page WHERE {IS_DOCUMENT}", pending)  # noqa: S608
+            self._database.execute(
+                "INSERT OR REPLACE INTO document VALUES (:tenant, :user_id, :document_id, :job_id, :parsed_at)", pending
+            )
             for page in result.pages:
                 if not page.success:
                     continue
@@ -97,12 +123,15 @@ class Index:
 
     def remove_document(self, data: Mapping[str, Any]) -> None:
         with self._database:
-            self._database.execute(f"DELETE FROM page WHERE {IS_DOCUMENT}", data)  # noqa: S608
+            for table in ("page", "document"):
+                self._database.execute(f"DELETE FROM {table} WHERE {IS_DOCUMENT}", data)  # noqa: S608
 
     def remove_tenant(self, tenant: str, deleted_at: str) -> None:
         """Keep what was parsed later: a tenant's name can be used again. The times are in UTC, and sort as text."""
         with self._database:
-            self._database.execute("DELETE FROM page WHERE tenant = ? AND parsed_at <= ?", [tenant, deleted_at])
+            for table in ("page", "document"):
+                query = f"DELETE FROM {table} WHERE tenant = ? AND parsed_at <= ?"  # noqa: S608
+                self._database.execute(query, [tenant, deleted_at])
 
 
 def apply_event(index: Index, event: Mapping[str, Any]) -> None:
@@ -118,25 +147,57 @@ def apply_event(index: Index, event: Mapping[str, Any]) -> None:
             log.info("removed the tenant %s", data["tenant"])
 
 
+def repair(index: Index, client: Client) -> bool:
+    """Note every document on which the index and the server differ. Return False if the server could not be read."""
+    newest: dict[Key, dict[str, Any]] = {}
+    try:
+        for job in client.jobs(state="completed", limit=1000):  # newest first
+            newest.setdefault(key_of(job.raw), {name: job.raw[name] for name in JOB_FIELDS})
+    except ParsegateError as error:
+        log.warning("could not compare the index with the server, and will try again: %s", error)
+        return False
+    indexed = index.documents()
+    for key, job_fields in newest.items():
+        if key not in indexed or indexed[key]["job_id"] != job_fields["job_id"]:
+            index.add_pending(job_fields, job_fields["finished_at"])
+    # The server lists neither deleted nor expired documents. Fetching the result tells which it is.
+    for key in indexed.keys() - newest.keys():
+        index.add_pending(indexed[key], indexed[key]["parsed_at"])
+    if unknown := index.documents_without_job() - newest.keys():
+        log.warning("kept %d documents that the server does not list, and whose jobs are unknown", len(unknown))
+    return True
+
+
 def fetch_result(index: Index, client: Client, pending: Mapping[str, Any]) -> None:
-    """Put a result into the index. One that cannot be read now is tried again later, and holds up nothing else."""
+    """Bring a document up to date. One that cannot be read now is tried again later, and holds up nothing else."""
+    try:
+        update_document(index, client, pending)
+    except ParsegateError as error:
+        # A proxy's own 404 has no code. `not_found` means a job that this token cannot see.
+        if not isinstance(error, NotFound) or error.code != "not_found":
+            log.warning("could not fetch %s, and will try again: %s", pending["document_id"], error)
+            index.postpone(pending)
+            return
+        log.info("skipped %s: %s", pending["document_id"], error)
+    index.drop_pending(pending)
+
+
+def update_document(index: Index, client: Client, pending: Mapping[str, Any]) -> None:
     document_id = pending["document_id"]
     try:
         result = client.result(pending["job_id"])
-    except ParsegateError as error:
-        # A proxy's own 404 has no code. `not_found` means a job that this token cannot see.
-        is_gone = isinstance(error, NotFound) and error.code in ("document_deleted", "not_found")
-        if not is_gone:
-            log.warning("could not fetch %s, and will try again: %s", document_id, error)
-            index.postpone(pending)
-            return
-        log.info("skipped %s: %s", document_id, error)
-    else:
-        index.replace_pages(pending, result)
-        log.info("indexed %s", document_id)
-        for warning in result.warnings:
-            log.warning("%s: %s", document_id, warning)
-    index.drop_pending(pending)
+    except NotFound as error:
+        if error.code != "document_deleted":
+            raise
+        erasure = client.request("GET", f"/v1/documents/{pending['job_id']}/erasure").json()
+        if erasure["is_requested"]:  # Otherwise it has only expired, and its pages stay.
+            index.remove_document(pending)
+            log.info("removed %s", document_id)
+        return
+    index.replace_pages(pending, result)
+    log.info("indexed %s", document_id)
+    for warning in result.warnings:
+        log.warning("%s: %s", document_id, warning)
 
 
 def consume(index: Index, client: Client, parameters: pika.URLParameters) -> None:
@@ -152,7 +213,10 @@ def consume(index: Index, client: Client, parameters: pika.URLParameters) -> Non
         channel.add_on_cancel_callback(lambda _frame: channel.close())  # as when the queue is deleted
         channel.basic_consume(QUEUE, lambda _channel, method, _properties, body: inbox.put((method, body)))
         log.info("ready")
+        repair_at = 0.0  # Only now: whatever happens during the repair reaches the queue.
         while channel.is_open:
+            if time.monotonic() >= repair_at:
+                repair_at = math.inf if repair(index, client) else time.monotonic() + REPAIR_RETRY_S
             # One thread does both, so a deletion cannot slip in between a fetch and the storing of its pages.
             pending = index.next_pending()
             try:

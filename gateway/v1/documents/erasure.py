@@ -19,9 +19,17 @@ from gateway.openapi.description import json_response
 from gateway.resource import Resource, Service, operation, requires
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, TokenScope
-from models.storage.erasures import get_erasure, list_removals, open_erasure, remaining_at_provider, remove_stored
+from models.storage.erasures import (
+    RETENTION,
+    get_erasure,
+    list_removals,
+    open_erasure,
+    remaining_at_provider,
+    remove_stored,
+)
 from models.storage.files import find_files_of
 from models.tables import Erasure, Job
+from models.tenants.deletions import find_deletion
 
 PENDING_AT_PROVIDER: Final = "Deletion at the provider is pending."
 PENDING_CLEANUP: Final = "A worker has yet to clean up the database. There is no upload to delete."
@@ -39,6 +47,7 @@ class RemovedItemResponse(ResponseModel):
 class ErasureResponse(ResponseModel):
     """A deletion record. Until the deletion is complete, `finished_at` is null and `waits_for` says why.
 
+    `is_requested` is false if the document only expired, and nobody has deleted it or its tenant.
     `uploaded_file_ids` are the SDK's or OCR API's uploads of the same file. They stay until they are deleted too.
     """
 
@@ -47,6 +56,7 @@ class ErasureResponse(ResponseModel):
     asked_at: Time
     asked_by: str
     why: str
+    is_requested: bool
     finished_at: Time | None
     due_at: Time | None
     waits_for: str | None
@@ -61,6 +71,7 @@ class ErasureResponse(ResponseModel):
             asked_at=erasure.asked_at,
             asked_by=erasure.asked_by,
             why=erasure.why,
+            is_requested=_is_requested(erasure),
             finished_at=erasure.finished_at,
             due_at=erasure.due_at,
             waits_for=_waits_for(erasure),
@@ -75,6 +86,14 @@ class ErasureResponse(ResponseModel):
             ],
             uploaded_file_ids=[file.file_id for file in find_files_of(job, bearer.reach)],
         )
+
+
+def _is_requested(erasure: Erasure) -> bool:
+    # The erasures of release 0.16 and earlier have no `requested_at`.
+    if erasure.requested_at is not None or erasure.asked_by != RETENTION:
+        return True
+    deletion = find_deletion(erasure.document.tenant)
+    return deletion is not None and deletion.asked_at >= erasure.document.created_at
 
 
 def _waits_for(erasure: Erasure) -> str | None:
