@@ -25,6 +25,7 @@ from models.db.database import Base, database, savepoint, transaction
 from models.db.rows import build_row, columns_of, fields_of
 from models.db.write_batch import Write, insert, insert_once, update, upsert, write_batch
 from models.jobs import follow_ups, queue
+from models.jobs.queue_ranks import first_rank, take_rank
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.money import direct_bills, ledger
 from models.outbox import job_events, job_webhooks
@@ -150,7 +151,7 @@ def _write(before: Snapshot, change: Change, environment: Environment) -> Snapsh
     now = environment.now
     change.job["version"] = job.version + 1
     if change.queue is not None:
-        change.job["queue_rank"] = queue.front_rank(job) if change.queue == "front" else queue.take_rank(job)
+        change.job["queue_rank"] = first_rank(job) if change.queue == "front" else take_rank(job)
     after = _changed(before, change)
     if not write_batch(_row_writes(before, change, after)):
         return None

@@ -33,7 +33,7 @@ from domain.money.page_limits import PagePlan
 from domain.settings import Mode, OnExhausted
 from models.admin.credit_outage import must_await_probe
 from models.db.database import reading
-from models.jobs import attempts, queue, records
+from models.jobs import attempts, queue, queue_ranks, records
 from models.jobs.duplicates import deferred_jobs_helped_by, jobs_with_offers
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import NoBudget, Outcome
@@ -44,29 +44,9 @@ from models.tables import Job
 
 MAX_UNSENT: Final = 100
 """The most jobs that may be admitted and not yet sent: enough to use the provider's rate limit, few enough that they
-reserve little of a budget. `admit_first_in_line` adds at most one for each tenant and priority.
+reserve little of a budget. `admit_first_in_line` adds at most one for each tenant and priority, and `admit_at_once` one
+for each thread.
 """
-
-
-def admit_at_once(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:
-    """The common case, in as few statements as possible: nothing waits, and the job fits."""
-    is_local = is_local_without_reservation(context, snapshot.job)
-    if is_local and refusal_in_outage(context, snapshot.job) is not None:
-        return False
-    if not is_local and context.exhausted() is not None:
-        return False
-    try:
-        with queue.admission_lock():
-            backlog = queue.backlog()
-            if backlog.has_waiting or (not is_local and backlog.unsent >= MAX_UNSENT):
-                return False
-            if not plan_job(context, snapshot.job).is_ready_to_parse:
-                return False
-            provenance = Provenance.STAND_IN if is_local else Provenance.REAL
-            admit_job(context, snapshot, provenance, pricing=pricing, abort=True)
-    except NoBudget:
-        return False
-    return True
 
 
 def admit_waiting(context: Context, newcomer: UUID | None = None) -> AdmissionPass:
@@ -241,7 +221,7 @@ def _admit_or_refuse(context: Context, snapshot: Snapshot, admission_pass: Admis
             _refused(context, snapshot, admission_pass, refusal)
             return
         admission_pass.is_full = unsent + 1 >= MAX_UNSENT
-    queue.record_admitted(job)
+    queue_ranks.record_admitted(job)
     admission_pass.admitted.add(job.job_id)
 
 

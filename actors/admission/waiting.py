@@ -1,5 +1,6 @@
 """One job's way through the admission queue."""
 
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -15,9 +16,9 @@ from domain.job.local_kinds import job_mode
 from domain.job.states import WAITING, Provenance
 from domain.job.waiting import ACCOUNT
 from domain.settings import Mode
-from models.jobs import queue, records
+from models.jobs import queue, queue_ranks, records
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
-from models.money.budgets import budget_keys, find_balances
+from models.money.budgets import Balance, budget_keys, find_balances
 from models.tables import Job
 
 SECONDS_PER_JOB: Final = 0.2
@@ -29,16 +30,19 @@ PROBE_WAIT: Final = timedelta(seconds=2)
 def queue_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing, backlog: queue.Backlog) -> None:
     """Queue a job that was just priced and not admitted at once, or reject it if it can never fit in a budget."""
     job = snapshot.job
-    if (error := _oversized_error(context, job)) is not None:
+    balances = _limiting_balances(context, job)
+    if (error := _oversized_error(context, job, balances)) is not None:
         apply(context, snapshot, events.PricingFailed(error=error, pricing=pricing))
         return
     if not backlog.has_waiting:
-        queue.level_ranks(job.priority)
-    queued = apply(context, snapshot, events.Priced(pricing=pricing))
+        queue_ranks.level_ranks(job.priority)
+    is_full = backlog.unsent >= admit.MAX_UNSENT and context.engine_in_mode() is not Engine.LOCAL
+    # A job that seems to wait only for its turn makes new jobs queue too, and under load that queue never empties.
+    waits_for = None if is_full else _short_budget(job, balances)
+    queued = apply(context, snapshot, events.Priced(pricing=pricing, waits_for=waits_for))
     if not queued or admit_free(context, queued.snapshot.job):
         return
     began_at = context.clock()
-    is_full = backlog.unsent >= admit.MAX_UNSENT and context.engine_in_mode() is not Engine.LOCAL
     admission_pass = AdmissionPass(is_full=True) if is_full else admit.admit_waiting(context, job.job_id)
     if admission_pass.is_full and job.job_id not in admission_pass.admitted:
         admission_pass = admit.admit_first_in_line(context, job.tenant)
@@ -68,12 +72,27 @@ def admit_free(context: Context, job: Job) -> bool:
         return bool(plan_again(context, snapshot))
 
 
-def _oversized_error(context: Context, job: Job) -> RequestRejected | None:
+def _limiting_balances(context: Context, job: Job) -> Sequence[Balance]:
+    """The balances of a job's budgets. A job for the local parser has none."""
+    if context.engine_for(job) is Engine.LOCAL:
+        return ()
+    return find_balances(budget_keys(job), context.clock(), context.settings.budget_timezone)
+
+
+def _short_budget(job: Job, balances: Sequence[Balance]) -> str | None:
+    """The name of a budget that has too little left for a job, if there is one."""
+    for balance in balances:
+        if balance.remaining is not None and (job.estimate or 0) > balance.remaining:
+            return str(balance.key)
+    return None
+
+
+def _oversized_error(context: Context, job: Job, balances: Sequence[Balance]) -> RequestRejected | None:
     """The error for a job that exceeds a budget's whole limit, unless it can be parsed locally or has begun to pay."""
-    if context.engine_for(job) is Engine.LOCAL or admit.may_fall_back(context, job) or job.cost:
+    if not balances or admit.may_fall_back(context, job) or job.cost:
         return None
     plan = page_limits_of(context, job)
-    for balance in find_balances(budget_keys(job), context.clock(), context.settings.budget_timezone):
+    for balance in balances:
         if balance.limit is not None and plan.estimate > balance.limit and plan_job(context, job).is_ready_to_parse:
             return admit.over_a_whole_window(context, plan, balance.key, balance.limit)
     return None

@@ -3,7 +3,8 @@
 from dataclasses import asdict, replace
 from typing import Final
 
-from actors.admission.admit import admit_at_once, admit_waiting
+from actors.admission.admit import admit_waiting
+from actors.admission.at_once import admit_at_once
 from actors.admission.reservations import min_reservation, must_end_truncated, plan_job, price_above_quote
 from actors.admission.waiting import queue_priced, review
 from actors.context import LEASE, Context

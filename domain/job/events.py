@@ -120,9 +120,13 @@ class PagesLost(Event):
 
 
 class Priced(Event):
-    """The pages were counted, and the job has to wait in the admission queue."""
+    """The pages were counted, and the job has to wait in the admission queue.
+
+    `waits_for` names a budget that is already known to have too little left for it.
+    """
 
     pricing: Pricing
+    waits_for: str | None = None
 
 
 class PricingFailed(Event):

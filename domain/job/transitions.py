@@ -124,7 +124,7 @@ def _pages_lost(event: events.PagesLost, change: Change) -> None:
 def _priced(event: events.Priced, change: Change) -> None:
     _require_waiting(change, is_queued=False)
     _set_pricing(change, event.pricing)
-    change.job |= {"leader_job_id": None, "due_at": change.now + RECHECK_AFTER}
+    change.job |= {"leader_job_id": None, "waits_for": event.waits_for, "due_at": change.now + RECHECK_AFTER}
     change.queue = "back"
 
 

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from peewee import (
@@ -106,12 +106,25 @@ def wrong_encoding() -> WrongEncoding | None:
     return database.obj.wrong_encoding if is_postgres() else None
 
 
+class AdvisoryLock(NamedTuple):
+    """One of this installation's locks, and whether other transactions may hold it in shared mode too."""
+
+    key: int
+    shared: bool = False
+
+
 def advisory_lock(key: int, *, shared: bool = False) -> None:
     """Take this installation's lock `key` until the transaction ends. On SQLite, writers are serialized anyway."""
+    advisory_locks(AdvisoryLock(key, shared))
+
+
+def advisory_locks(*locks: AdvisoryLock) -> None:
+    """Take several locks like `advisory_lock`, in their order and in one round trip."""
     if is_postgres():
         # Advisory locks belong to the database, which may have an installation in each schema.
         schema = "CASE current_schema() WHEN 'public' THEN 0 ELSE hashtextextended(current_schema(), 0) END"
-        database.run_sql(f"SELECT pg_advisory_xact_lock{'_shared' if shared else ''}(%s # {schema})", (key,))
+        calls = (f"pg_advisory_xact_lock{'_shared' if lock.shared else ''}(%s # {schema})" for lock in locks)
+        database.run_sql(f"SELECT {', '.join(calls)}", [lock.key for lock in locks])
 
 
 @contextlib.contextmanager

@@ -1,8 +1,4 @@
-"""The admission queue, ordered by priority, then round-robin by tenant, then age.
-
-A waiting job has a position, `queue_rank`. A tenant's jobs get increasing positions, starting no lower than the one
-last admitted (start-time fair queueing), so one tenant's backlog does not delay another tenant's first job.
-"""
+"""The admission queue, ordered by priority, then round-robin by tenant (see `queue_ranks`), then age."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -19,8 +15,8 @@ from domain.job.states import WAITING, AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.money.budgets import BudgetKey, BudgetScope, Period
 from models.db.compiled_queries import Prepared, PreparedUpdate, padded
-from models.db.database import advisory_lock, database, is_postgres, reading, transaction, writing
-from models.tables import ALL_TENANTS, Attempt, Budget, Document, History, Job, TenantQueuePosition
+from models.db.database import AdvisoryLock, advisory_lock, advisory_locks, database, is_postgres, reading, transaction
+from models.tables import Attempt, Budget, Document, History, Job
 
 _LOCK: Final = 0x61646D69
 """The key of PostgreSQL's advisory lock for admission (an arbitrary constant)."""
@@ -65,73 +61,26 @@ def admission_lock() -> Iterator[None]:
         yield
 
 
+@contextmanager
+def shared_admission_lock(job: Job) -> Iterator[None]:
+    """Open a transaction for a job that skips the queue. It excludes only `admission_lock` and the job's duplicates.
+
+    PostgreSQL makes it wait behind a waiting `admission_lock`, so new jobs cannot starve an admission pass.
+    """
+    locks = [AdvisoryLock(_LOCK, shared=True)]
+    if job.work_key is not None:
+        # Not the key of `lock_work_key`: that is taken after a job's row, and this before, so they could deadlock.
+        locks.append(AdvisoryLock(~int(job.work_key[:15], 16)))
+    with transaction():
+        advisory_locks(*locks)
+        yield
+
+
 def set_estimate(job: Job, estimate: Millicredits) -> None:
     """Update a waiting job's estimate if its price has changed. Call it in a transaction."""
     if estimate != job.estimate:
         Job.update(estimate=estimate).where(Job.job_id == job.job_id, Job.queue_rank.is_null(False)).execute()
         job.estimate = estimate
-
-
-def front_rank(job: Job) -> int:
-    """The position at the front of a job's priority."""
-    with reading():
-        admitted = _RANK.first(job.priority, ALL_TENANTS)
-    return int(admitted.queue_rank) if admitted is not None else 1
-
-
-def take_rank(job: Job) -> int:
-    """The position behind the other waiting jobs of a job's tenant."""
-    with writing():
-        [(queue_rank,)] = _NEXT_RANK.rows(job.priority, job.tenant, front_rank(job))
-    return int(queue_rank)
-
-
-def level_ranks(priority: int) -> None:
-    """Give all tenants an equal start when the queue is empty. Jobs that skip the queue do not advance its front."""
-    with writing():
-        if (last := _LAST_RANK.rows(priority)[0][0]) is not None:
-            _REACHED.run(priority, ALL_TENANTS, last)
-
-
-def _take_rank(priority: Any, tenant: Any, least: Any) -> Any:
-    greater = fn.GREATEST if is_postgres() else fn.MAX
-    query = TenantQueuePosition.insert(priority=priority, tenant=tenant, queue_rank=least).on_conflict(
-        conflict_target=[TenantQueuePosition.priority, TenantQueuePosition.tenant],
-        update={TenantQueuePosition.queue_rank: greater(TenantQueuePosition.queue_rank + 1, least)},
-    )
-    return query.returning(TenantQueuePosition.queue_rank).tuples()
-
-
-_PLACE: Final = (TenantQueuePosition.priority, TenantQueuePosition.tenant)
-_NEXT_RANK: Final[Prepared[tuple[int]]] = Prepared(_take_rank, *_PLACE, TenantQueuePosition.queue_rank)
-_RANK: Final[Prepared[TenantQueuePosition]] = Prepared(
-    lambda priority, tenant: TenantQueuePosition.select().where(
-        TenantQueuePosition.priority == priority, TenantQueuePosition.tenant == tenant
-    ),
-    *_PLACE,
-)
-_LAST_RANK: Final[Prepared[tuple[int | None]]] = Prepared(
-    lambda priority: (
-        TenantQueuePosition.select(fn.MAX(TenantQueuePosition.queue_rank))
-        .where(TenantQueuePosition.priority == priority)
-        .tuples()
-    ),
-    TenantQueuePosition.priority,
-)
-_REACHED: Final[Prepared[Any]] = Prepared(
-    lambda priority, tenant, queue_rank: TenantQueuePosition.insert(
-        priority=priority, tenant=tenant, queue_rank=queue_rank
-    ).on_conflict(
-        conflict_target=[TenantQueuePosition.priority, TenantQueuePosition.tenant],
-        preserve=[TenantQueuePosition.queue_rank],
-    ),
-    *(*_PLACE, TenantQueuePosition.queue_rank),
-)
-
-
-def record_admitted(job: Job) -> None:
-    """Remember how far the turns of a job's priority have come. Call it in the admission step."""
-    _REACHED.run(job.priority, ALL_TENANTS, job.queue_rank or 1)
 
 
 def next_waiting(blocked: Blocked, *, free: Free | None = None) -> Job | None:
@@ -235,10 +184,26 @@ WITH RECURSIVE every(name, number) AS (
 """The budgets that jobs wait for, by a loose index scan: one index lookup per budget."""
 
 
-_MAY_FIT: Final = """
-(room.free IS NULL OR room.free >= (
-    SELECT min(estimate) FROM job cheapest WHERE cheapest.turn IS NOT NULL AND cheapest.waits_for = waited.name))"""
-"""Whether the cheapest job waiting for a budget fits in what is left: one index lookup."""
+_CHEAPEST: Final = """
+(SELECT min(estimate) FROM job cheapest WHERE cheapest.turn IS NOT NULL AND cheapest.waits_for = waited.name)"""
+"""What the cheapest job waiting for a budget needs: one index lookup."""
+_MAY_FIT: Final = f"(room.free IS NULL OR room.free >= {_CHEAPEST})"
+_CHEAPEST_BY_BUDGET: Final = f"""{_WAITED_FOR}
+SELECT name, {_CHEAPEST} FROM waited
+UNION ALL SELECT NULL, NULL FROM (
+    SELECT 1 FROM job WHERE turn IS NOT NULL AND waits_for IS NULL ORDER BY priority DESC, turn LIMIT 1
+) unrefused"""  # noqa: S608
+
+
+def cheapest_by_budget() -> dict[str, int] | None:
+    """The lowest estimate among the jobs that wait for each budget, or for `ACCOUNT`.
+
+    None if that does not cover the whole queue: a job waits only for its turn, or there are too many budgets.
+    """
+    with reading():
+        rows = database.obj.run_sql(_CHEAPEST_BY_BUDGET).fetchall()
+    cheapest = {name: estimate or 0 for name, estimate in rows}
+    return None if None in cheapest or len(cheapest) > MAX_HEADS else cheapest
 
 
 def group_by_budget(key: BudgetKey, free: Millicredits) -> None:
