@@ -26,7 +26,7 @@ EXPECTED_OUTPUT = {
         "| Parsegate without webhooks, jobs of 3 s |",
         "| SDK, jobs of 3 s |",
     ],
-    "distance": ["| 2 workers, 20 ms away |"],
+    "distance": ["| 2 workers, 20 ms away |", "| 2 workers, 20 ms away, beside a deferred job |"],
     "scale": ["| 1 worker |", "| 2 gateways |", "jobs in flight cost no thread"],
     "ceilings": [
         "| commits of one row |",
