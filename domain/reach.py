@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 from uuid import UUID
 
-from domain.ids import DEFAULT_TENANT
+from domain.ids import DEFAULT_TENANT, NO_USER
 
 
 @dataclass(frozen=True)
@@ -21,6 +21,11 @@ class Reach:
     tenant: str | None = None
     user_id: UUID | None = None
     is_private: bool = False
+
+    @classmethod
+    def of_owner(cls, tenant: str, user_id: UUID) -> Reach:
+        """The narrowest reach that covers a document. Texts that are stored with its jobs are written for it."""
+        return cls(tenant, None if user_id == NO_USER else user_id)
 
     @property
     def sees_global_money(self) -> bool:

@@ -1,56 +1,16 @@
 """The state of one admission pass: which budgets are exhausted, and which jobs that blocks."""
 
 from dataclasses import dataclass, field
-from datetime import datetime
-from typing import Final
 from uuid import UUID
 
-from domain.errors import NO_CREDITS
-from domain.job.waiting import ACCOUNT
-from domain.money.amounts import Millicredits, allowance_credits, format_credits, format_credits_with_unit
+from actors.admission.shortage import Shortage
+from domain.money.amounts import Millicredits
 from domain.money.budgets import BudgetKey
-from domain.reach import Reach
 from models.admin.runtime_settings import Exhausted
 from models.jobs.queue import Blocked
-from models.money.budgets import Balance, budget_keys
+from models.money.budgets import budget_keys
 from models.money.ledger import Refusal
 from models.tables import Job
-
-REJECTED_BY_POLICY: Final = "The job was rejected because PARSEGATE_ON_BUDGET_EXHAUSTED is 'reject'. Retry it later."
-
-
-@dataclass(frozen=True)
-class Shortage:
-    """Why a job cannot be admitted now, and until when. `waits_for` is a budget's name or `ACCOUNT`."""
-
-    message: str
-    until: datetime
-    waits_for: str
-
-    @classmethod
-    def from_refusal(cls, job: Job, refusal: Refusal, amount: Millicredits | None = None) -> Shortage:
-        """`amount` is what the job needs, if that is not its estimate."""
-        needed = format_credits_with_unit(amount or job.estimate or 0)
-        if refusal.key.hides_remainder_from(Reach(job.tenant)):
-            left = f"less than the {needed} that this job needs"
-        else:
-            free, limit = (format_credits(allowance_credits(amount)) for amount in (refusal.free, refusal.limit))
-            left = f"{free} of {limit} credits left, and this job needs {needed}"
-        return cls(f"{refusal.key.title} has {left}.", refusal.window.ends_at, str(refusal.key))
-
-    @classmethod
-    def from_too_small(cls, job: Job, balance: Balance, needed: Millicredits) -> Shortage:
-        """A budget whose whole limit the job exceeds. The job is still checked at each reset."""
-        key = balance.key
-        message = f"This job needs {format_credits_with_unit(needed)}, more than the whole of {key.description}"
-        # While a temporary increase lasts, the largest job is what remains.
-        if not key.hides_remainder_from(Reach(job.tenant)):
-            message += f", which is {format_credits_with_unit(allowance_credits(balance.largest_job or 0))}"
-        return cls(f"{message}.", balance.window.ends_at, str(key))
-
-    @classmethod
-    def from_account(cls, account: Exhausted) -> Shortage:
-        return cls(f"{NO_CREDITS} ({account.message.rstrip('.')}).", account.until, ACCOUNT)
 
 
 @dataclass

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 from uuid import UUID
 
-from actors.admission.admission_pass import REJECTED_BY_POLICY, AdmissionPass, Shortage
+from actors.admission.admission_pass import AdmissionPass
 from actors.admission.budget_alerts import report_exhausted
 from actors.admission.fallback import is_local_without_reservation, refusal_in_outage
 from actors.admission.reservations import (
@@ -20,6 +20,7 @@ from actors.admission.reservations import (
     reserve_with_headroom,
     step_aside,
 )
+from actors.admission.shortage import REJECTED_BY_POLICY, Shortage, over_a_whole_window
 from actors.context import LEASE, Context
 from actors.crashes import attribute_errors_to
 from actors.transitions import apply, continue_with
@@ -27,9 +28,6 @@ from domain.errors import RequestRejected
 from domain.job import events
 from domain.job.engines import Engine
 from domain.job.states import JobState, Provenance
-from domain.money.amounts import format_allowance, format_cost
-from domain.money.budgets import BudgetKey
-from domain.money.page_limits import PagePlan
 from domain.settings import Mode, OnExhausted
 from models.admin.credit_outage import must_await_probe
 from models.db.database import reading
@@ -261,7 +259,9 @@ def refuse_oversized(context: Context, snapshot: Snapshot, refusal: Refusal) -> 
     job = snapshot.job
     plan = page_limits_of(context, job)
     if job.state == JobState.RECEIVED and not may_fall_back(context, job) and plan.estimate > refusal.limit:
-        apply(context, snapshot, events.Rejected(error=over_a_whole_window(context, plan, refusal.key, refusal.limit)))
+        price = context.settings.prices_at(context.clock()).usd_per_credit
+        error = over_a_whole_window(job, plan, refusal.key, refusal.limit, price)
+        apply(context, snapshot, events.Rejected(error=error))
     else:
         handle_shortage(context, snapshot, Shortage.from_refusal(job, refusal))
 
@@ -291,23 +291,3 @@ def wait_for_headroom(context: Context, job: Job, admission_pass: AdmissionPass)
 def may_fall_back(context: Context, job: Job) -> bool:
     """True if the local parser takes a job that no budget has room for."""
     return context.settings.on_budget_exhausted is OnExhausted.LOCAL and job.mode is not Mode.REAL
-
-
-def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit: int) -> RequestRejected:
-    """The error for a job whose estimate exceeds a budget's whole limit."""
-    price = context.settings.prices_at(context.clock()).usd_per_credit
-    needed = format_cost(plan.estimate, price)
-    whole = format_allowance(limit, price)
-    pages = f"{plan.estimated:,} page{'s' * (plan.estimated != 1)}"
-    cost = f"up to {needed} for {pages}"
-    other_way = "Through the API or a command, you can also request fewer pages or set split."
-    if plan.floor:
-        cost = f"an estimated {needed} for its sheets and cells"
-        other_way = "You can also use a smaller spreadsheet."
-    elif plan.is_estimate:
-        cost = f"an estimated {needed} for about {pages}"
-    budget = key.description if key.is_private else f"{key.description}, which is {whole}"
-    return RequestRejected(
-        f"The job costs {cost}. That exceeds {budget}. Raise the budget or choose a cheaper tier. {other_way}",
-        reason="over_a_whole_window",
-    )

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID
 
-from actors.admission.admission_pass import Shortage
+from actors.admission.shortage import Shortage
 from actors.context import Context
 from actors.transitions import apply, continue_with
 from domain.clock import format_local

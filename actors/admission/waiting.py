@@ -7,6 +7,7 @@ from typing import Final
 from actors.admission import admit
 from actors.admission.admission_pass import AdmissionPass
 from actors.admission.reservations import min_reservation, page_limits_of, plan_again, plan_job
+from actors.admission.shortage import over_a_whole_window
 from actors.context import LEASE, Context
 from actors.transitions import apply
 from domain.errors import RequestRejected
@@ -94,7 +95,8 @@ def _oversized_error(context: Context, job: Job, balances: Sequence[Balance]) ->
     plan = page_limits_of(context, job)
     for balance in balances:
         if balance.limit is not None and plan.estimate > balance.limit and plan_job(context, job).is_ready_to_parse:
-            return admit.over_a_whole_window(context, plan, balance.key, balance.limit)
+            price = context.settings.prices_at(context.clock()).usd_per_credit
+            return over_a_whole_window(job, plan, balance.key, balance.limit, price)
     return None
 
 

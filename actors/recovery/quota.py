@@ -2,10 +2,10 @@
 
 from datetime import datetime
 
-from actors.admission.admission_pass import REJECTED_BY_POLICY, Shortage
 from actors.admission.admit import admit_if_waiting, may_fall_back
 from actors.admission.budget_alerts import publish_alert
 from actors.admission.reservations import defer
+from actors.admission.shortage import REJECTED_BY_POLICY, Shortage
 from actors.context import Context, log
 from actors.results.parse_locally import parse_locally
 from actors.transitions import apply

@@ -1,7 +1,7 @@
 """Closes an attempt that gave no result and opens the job's next one, with a new reservation."""
 
-from actors.admission.admission_pass import Shortage
 from actors.admission.reservations import defer, reserve_with_headroom
+from actors.admission.shortage import Shortage
 from actors.context import Context
 from actors.recovery.retry_limit import attempt_limit_error
 from actors.results.settlement import cost_of

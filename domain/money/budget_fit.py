@@ -18,7 +18,7 @@ from domain.money.amounts import (
     format_cost,
 )
 from domain.money.budgets import BudgetKey, window_at
-from domain.reach import EVERYTHING, Reach
+from domain.reach import Reach
 
 HORIZON: Final = timedelta(days=3653)
 MAX_STEPS: Final = 100_000
@@ -33,7 +33,7 @@ class BudgetCapacity:
         amount: the limit per window.
         used: reserved plus spent in the current window.
         extra: a temporary increase that ends at `extra_until`.
-        readers: who is told why an amount does not fit.
+        readers: the caller that reads why an amount does not fit.
     """
 
     key: BudgetKey
@@ -41,7 +41,7 @@ class BudgetCapacity:
     used: Millicredits = ZERO
     extra: Millicredits = ZERO
     extra_until: datetime | None = None
-    readers: Reach = EVERYTHING
+    readers: Reach = field(kw_only=True)
 
     def limit_at(self, moment: datetime) -> Millicredits:
         has_extra = self.extra_until is not None and moment < self.extra_until
@@ -131,17 +131,19 @@ class BudgetProjection:
             self._used[key] = self._used.get(key, 0) + amount
 
     def _explain_delay(self, budget: BudgetCapacity, amount: int) -> str:
+        name = budget.key.description_for(budget.readers)
         if budget.key.hides_remainder_from(budget.readers):
-            return f"it costs {self._format_amount(amount)}, more than remains in {budget.key.description}"
+            return f"it costs {self._format_amount(amount)}, more than remains in {name}"
         used = self._used.get((budget.key, self._window_name(budget, self.now)), 0)
         remaining = max(0, budget.limit_at(self.now) - used)
         cost, left = self._format_amount(amount), format_allowance(remaining, self.usd_per_credit)
-        return f"it costs {cost}, but {budget.key.description} has {left} remaining"
+        return f"it costs {cost}, but {name} has {left} remaining"
 
     def _explain_too_large(self, budget: BudgetCapacity, amount: int, moment: datetime) -> str:
         whole = format_allowance(budget.limit_at(moment), self.usd_per_credit)
         limit = "" if budget.key.is_private else f", which is {whole}"
-        return f"it costs {self._format_amount(amount)}, more than the whole of {budget.key.description}{limit}"
+        name = budget.key.description_for(budget.readers)
+        return f"it costs {self._format_amount(amount)}, more than the whole of {name}{limit}"
 
     def _format_amount(self, amount: int) -> str:
         """Show both units: a budget may be set in either."""

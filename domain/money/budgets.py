@@ -21,6 +21,8 @@ from domain.spelling import canonical_name
 
 CHANGED_BY_SETTING: Final = "setting"
 """The `changed_by` value of a limit that comes from the settings."""
+ASK_ADMINISTRATOR: Final = "If you need more budget, ask the service's administrator."
+"""The advice for a reader who cannot raise a budget."""
 _LAST_LOCAL_TIME: Final = datetime(9999, 12, 30, tzinfo=UTC)
 """A later time has no date in some time zones."""
 
@@ -145,9 +147,19 @@ class BudgetKey:
         """Whether messages that other callers can read must omit this budget's amounts."""
         return self.scope is BudgetScope.TOKEN
 
+    def is_shared_with_others(self, readers: Reach) -> bool:
+        """Whether this is a global budget, and the readers are one of the customers or users who spend from it."""
+        return self.scope is BudgetScope.GLOBAL and not readers.sees_global_money
+
     def hides_remainder_from(self, readers: Reach) -> bool:
-        """Whether a message must omit what remains of this budget. A job's message is read by its whole tenant."""
-        return self.is_private or (self.scope is BudgetScope.GLOBAL and not readers.sees_global_money)
+        """Whether a message must omit what remains of this budget. For a stored message, see `Reach.of_owner`."""
+        return self.is_private or self.is_shared_with_others(readers)
+
+    def description_for(self, readers: Reach) -> str:
+        """The description, in words that a customer or a user does not take for their own budget."""
+        if self.is_shared_with_others(readers):
+            return "the service's shared" + self.description.removeprefix("the")
+        return self.description
 
 
 GLOBAL_DAY: Final = BudgetKey(BudgetScope.GLOBAL, Period.DAY)

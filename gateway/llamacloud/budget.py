@@ -7,10 +7,9 @@ from domain.errors import RequestRejected
 from domain.job.local_only import own_mode
 from domain.job.plan import Plan
 from domain.job.submission import Submission
-from domain.money.budgets import applicable_budgets
+from domain.money.budgets import ASK_ADMINISTRATOR, applicable_budgets
 from domain.money.document_price import price_document
 from domain.money.pricing import pricing_terms
-from domain.reach import Reach
 from domain.settings import Mode, OnExhausted, Routing
 from gateway.dependencies import Dependencies
 from gateway.http.problems import Problem
@@ -20,6 +19,7 @@ from gateway.resource import Service
 from gateway.v1.money.local_pages import TIME_LIMIT_S, UNCLASSIFIED, LocalPageCounter
 from gateway.v1.money.page_counts import Counted, PageCounter
 from gateway.v1.money.quote import check_fits
+from models.admin.tokens import Bearer
 from models.jobs.known_pages import plan_submission
 from models.money.headroom import free_without_headroom
 
@@ -32,12 +32,11 @@ class BudgetPrecheck(Service):
         self._counting = counting
         self._local_pages = LocalPageCounter(dependencies.pool, dependencies.parsers)
 
-    async def check(self, submission: Submission, upload: Upload | None, token: str) -> None:
+    async def check(self, submission: Submission, upload: Upload | None, bearer: Bearer) -> None:
         """Reject a submission that does not fit. Pages that another job has paid for, or is paying for, are free.
 
         Args:
             upload: None if the source is fetched later; it is then priced as one page.
-            token: the name of the submitting token.
 
         Raises:
             Problem: 402, or 503 if too many documents are being counted.
@@ -52,14 +51,14 @@ class BudgetPrecheck(Service):
                 self._store, upload.path, submission.display_name, submission.tenant
             )
             counted = counted.in_mode_of(submission)
-        reason = await run_in(self._pool, self._rejection_reason, submission, counted, token)
+        reason = await run_in(self._pool, self._rejection_reason, submission, counted, bearer)
         reused = 0
         if reason is not None and upload is not None and counted is not None:
             plan = await run_in(self._pool, self._plan, submission, upload, counted)
             reused = len(plan.wait_for) + sum(map(len, plan.copy.values()))
             if reused and counted.pages.guessed:
                 return  # The document may have no other pages.
-            reason = await run_in(self._pool, self._rejection_reason, submission, counted, token, reused)
+            reason = await run_in(self._pool, self._rejection_reason, submission, counted, bearer, reused)
         if reason is not None and submission.effective_routing is Routing.AUTO:
             if upload is None or counted is None:
                 return  # Every page may turn out to be free.
@@ -67,9 +66,10 @@ class BudgetPrecheck(Service):
             counted = await self._local_pages.count(submission, counted, open_file, deadline)
             if counted.routing_note == UNCLASSIFIED:
                 return
-            reason = await run_in(self._pool, self._rejection_reason, submission, counted, token, reused)
+            reason = await run_in(self._pool, self._rejection_reason, submission, counted, bearer, reused)
         if reason is not None:
-            raise Problem(402, "budget_exhausted", f"The budget is exhausted: {reason}")
+            advice = "" if bearer.reach.sees_global_money else f". {ASK_ADMINISTRATOR}"
+            raise Problem(402, "budget_exhausted", f"The budget is exhausted: {reason}{advice}")
 
     def _is_free(self, submission: Submission) -> bool:
         return (own_mode(submission) or self._dependencies.read_mode().mode) is Mode.LOCAL
@@ -88,7 +88,7 @@ class BudgetPrecheck(Service):
         )
 
     def _rejection_reason(
-        self, submission: Submission, counted: Counted | None, token: str, reused: int = 0
+        self, submission: Submission, counted: Counted | None, bearer: Bearer, reused: int = 0
     ) -> str | None:
         now = self._clock()
         terms = pricing_terms(submission.tier, submission.options, self._settings.prices_at(now))
@@ -101,8 +101,8 @@ class BudgetPrecheck(Service):
             if price.is_free:
                 return None
             min_cost = price.minimum
-        keys = applicable_budgets(submission.tenant, submission.user_id, token)
-        (fit,) = check_fits(self._settings, keys, [min_cost], now, Reach(submission.tenant))
+        keys = applicable_budgets(submission.tenant, submission.user_id, bearer.name)
+        (fit,) = check_fits(self._settings, keys, [min_cost], now, bearer.reach)
         if fit.fits:
             return None
         # Admission lets a job wait for what running jobs have reserved as headroom.

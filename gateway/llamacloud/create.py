@@ -202,7 +202,7 @@ class JobCreator(Service):
     ) -> None:
         """Run the budget precheck. A retry gets its existing job even if the budget is now exhausted."""
         try:
-            await self._budget.check(submission, upload, call.initiator)
+            await self._budget.check(submission, upload, bearer_of(req))
         except Problem:
             if not call.is_retry:
                 raise

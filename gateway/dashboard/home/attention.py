@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Final
 
 from domain.errors import ADD_CREDITS
-from domain.money.budgets import Period
+from domain.money.budgets import ASK_ADMINISTRATOR, Period
 from domain.ratelimit.breaker import BreakerState
 from domain.settings import Mode
 from gateway.dashboard.admin.tokens import TOKENS_PATH
@@ -160,6 +160,8 @@ def _job_items(viewer: Viewer, formatter: Formatter, today: MoneyOverview) -> It
             detail = "A job starts when its budget is raised, or at a reset if it fits the whole limit."
             if over_limit := sum(budget.over_limit for budget in today.budgets):
                 detail = f"No reset will start {counted_jobs(over_limit)}, only a higher limit."
+            if not today.is_admin:
+                detail += f" {ASK_ADMINISTRATOR}"
         else:
             title = f"{counted_jobs(deferred)} waiting"
             detail = "A job starts in its turn, or when a duplicate has its pages."

@@ -171,7 +171,7 @@ class Batches(Resource):
             )
         jobs = {job.document_id: job for job in list_batch_jobs(batch.batch_id)}
         items = [_item(jobs[document.document_uuid], document) for document in submission.submissions]
-        return BatchSubmissionResponse(**dict(self._view.serialize(batch)), items=items)
+        return BatchSubmissionResponse(**dict(self._view.serialize(batch, bearer_of(req).reach)), items=items)
 
 
 def _item(job: Job, submission: Submission) -> SubmissionResponse:
@@ -195,7 +195,10 @@ class BatchItem(Resource):
         Raises:
             NotFound: the token cannot see such a batch.
         """
-        resp.media = await run_in(self._pool, lambda: self._view.serialize(visible_batch(batch_id, bearer_of(req))))
+        bearer = bearer_of(req)
+        resp.media = await run_in(
+            self._pool, lambda: self._view.serialize(visible_batch(batch_id, bearer), bearer.reach)
+        )
 
 
 class BatchCancel(Resource):
@@ -225,7 +228,7 @@ class BatchCancel(Resource):
             )
         now = self._clock()
         cancel_batch(batch_id, initiator=bearer.name, now=now, instance=instance_id(now), exchange=self._has_exchange)
-        return self._view.serialize(visible_batch(batch_id, bearer))
+        return self._view.serialize(visible_batch(batch_id, bearer), bearer.reach)
 
 
 def visible_batch(batch_id: UUID, bearer: Bearer) -> Batch:
@@ -310,7 +313,7 @@ def _parse_document(
 
 
 class _BatchSerializer(Service):
-    def serialize(self, batch: Batch) -> BatchResponse:
+    def serialize(self, batch: Batch, readers: Reach) -> BatchResponse:
         totals = batch_totals(batch.batch_id)
         now = self._clock()
         return BatchResponse(
@@ -319,7 +322,7 @@ class _BatchSerializer(Service):
             documents=batch.total,
             ended=totals.ended,
             states=totals.states,
-            quote=self._quote(batch, totals, now),
+            quote=self._quote(batch, totals, now, readers),
             credits=to_credits(totals.cost),
             usd=batch_cost_usd(batch, totals, rate_history(self._settings), now),
             settled=totals.settled and totals.ended >= batch.total,
@@ -330,9 +333,9 @@ class _BatchSerializer(Service):
             jobs=url("/v1/documents", batch_id=batch.batch_id),
         )
 
-    def _quote(self, batch: Batch, totals: BatchTotals, now: datetime) -> BatchQuote:
+    def _quote(self, batch: Batch, totals: BatchTotals, now: datetime, readers: Reach) -> BatchQuote:
         keys = applicable_budgets(batch.tenant, NO_USER, batch.ordered_by)
-        fits: Sequence[Fit] = check_fits(self._settings, keys, totals.open_estimates, now, Reach(batch.tenant))
+        fits: Sequence[Fit] = check_fits(self._settings, keys, totals.open_estimates, now, readers)
         prices = past_prices(self._settings, batch.finished_at or now)
         may_be_repriced = bool(totals.open_estimates) and self._settings.has_later_prices(now)
         return BatchQuote(

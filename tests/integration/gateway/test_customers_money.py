@@ -1,14 +1,16 @@
-"""A customer's token learns nothing of what other customers spend, and still learns what it needs of its own."""
+"""A customer's or a user's token learns nothing of what others spend, and still learns what it needs of its own."""
 
 import json
 from contextlib import ExitStack, contextmanager
 from datetime import timedelta
+from html import unescape
 
 import pytest
 from click.testing import CliRunner
 from structlog.testing import capture_logs
 
-from domain.money.budgets import GLOBAL_DAY, parse_budget_key
+from actors.scheduler.loop import sweep
+from domain.money.budgets import ASK_ADMINISTRATOR, GLOBAL_DAY, parse_budget_key
 from models.admin.tokens import TokenScope
 from models.money.budgets import grant_extra, set_budget
 from parsegate.cli import cli
@@ -22,6 +24,9 @@ FAST = {"tier": "fast", "routing": "provider"}
 """A page costs one credit."""
 REMAINDER = ("11 of 20", "11 credits")
 """How messages would show what remains after another customer has spent 9 of 20 credits."""
+readers = pytest.mark.parametrize(
+    ("tenant", "user", "is_shown"), [("acme", None, False), ("default", "alice", False), ("default", None, True)]
+)
 
 
 def limit(office, budget, credits):
@@ -50,8 +55,8 @@ def office(simulator, tmp_path):
 def caller(office):
     with ExitStack() as callers:
 
-        def log_in(tenant, scope=TokenScope.SUBMIT):
-            return callers.enter_context(user_of(office, None, tenant=tenant, is_private=False, scope=scope))
+        def log_in(tenant, scope=TokenScope.SUBMIT, user=None):
+            return callers.enter_context(user_of(office, user, tenant=tenant, is_private=False, scope=scope))
 
         yield log_in
 
@@ -117,9 +122,9 @@ def test_a_customers_quote_says_whether_it_fits_and_counts_only_its_own_waiting_
     assert quote(acme, 13)["waiting"] == 1
 
 
-@pytest.mark.parametrize(("tenant", "is_shown"), [("acme", False), ("default", True)])
-def test_only_the_default_tenant_reads_what_remains_globally(office, caller, receiver, tmp_path, tenant, is_shown):
-    reader = caller(tenant)
+@readers
+def test_only_the_operator_reads_what_remains_globally(office, caller, receiver, tmp_path, tenant, user, is_shown):
+    reader = caller(tenant, user=user)
     job_id = defer(reader, 13, callback_url=receiver.url)["job_id"]
     document = tmp_path / "long.pdf"
     document.write_bytes(office.pdf(13, "Quoted"))
@@ -135,6 +140,44 @@ def test_only_the_default_tenant_reads_what_remains_globally(office, caller, rec
     texts["quote command"] = command(reader, "quote", str(document), "--tier", "fast", "--routing", "provider")
 
     assert {place: shows_remainder(text) for place, text in texts.items()} == dict.fromkeys(texts, is_shown)
+
+
+@readers
+def test_a_batch_shows_what_remains_globally_only_to_the_operator(office, caller, receiver, tenant, user, is_shown):
+    reader = caller(tenant, user=user)
+    receiver.files["/long.pdf"] = office.pdf(13, "In a batch")
+    body = {"documents": [f"{receiver.url}/long.pdf"], **FAST}
+    batch = reader.api.post("/v1/batches", json=body).raise_for_status().json()
+    sweep(office.world.services)
+    office.world.drain()
+
+    path = f"/v1/batches/{batch['batch_id']}"
+    quoted = reader.get(path)["quote"]
+    assert (quoted["fits"], shows_remainder(quoted["reason"])) == (False, is_shown)
+    assert shows_remainder(caller("default", TokenScope.ADMIN).get(path)["quote"]["reason"])
+
+
+def test_a_job_that_the_operator_submits_for_a_user_does_not_show_what_remains_globally(caller):
+    job_id = defer(caller("default"), 13, user_id="alice")["job_id"]
+
+    assert not shows_remainder(json.dumps(caller("default", user="alice").get(f"/v1/documents/{job_id}")))
+    assert caller("default", TokenScope.ADMIN).get("/v1/budget")["budgets"][0]["spent_credits"] == 9
+
+
+@readers
+def test_others_than_the_operator_read_that_the_budget_is_shared_and_whom_to_ask(
+    office, caller, tenant, user, is_shown
+):
+    reader = caller(tenant, user=user)
+    limit(office, f"tenant:{tenant}/day", 100)
+    deferred = defer(reader, 13)["message"]
+    rejected = reader.parse(office.pdf(21, "Too long"), **FAST)["message"]
+    home = unescape(reader.call("GET", "/dashboard").raise_for_status().text)
+
+    for message in (deferred, rejected):
+        assert ("shared" in message, ASK_ADMINISTRATOR in message) == (not is_shown, not is_shown)
+    assert ("shared" in quote(reader, 13)["files"][0]["reason"]) != is_shown
+    assert ASK_ADMINISTRATOR in home
 
 
 def test_a_customer_still_reads_what_remains_of_its_own_budget(office, caller):
@@ -154,11 +197,11 @@ def test_a_job_that_outlasts_an_increase_does_not_show_what_remains_of_it(office
     assert not shows_remainder(defer(caller("acme"), 13)["message"])
 
 
-@pytest.mark.parametrize(("tenant", "is_shown"), [("acme", False), ("default", True)])
-def test_a_rejection_shows_what_remains_only_to_the_default_tenant(simulator, tmp_path, tenant, is_shown):
+@readers
+def test_a_rejection_shows_what_remains_only_to_the_operator(simulator, tmp_path, tenant, user, is_shown):
     with (
         shared_office(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED="reject") as office,
-        user_of(office, None, tenant=tenant, is_private=False) as reader,
+        user_of(office, user, tenant=tenant, is_private=False) as reader,
     ):
         content = office.pdf(13, "Rejected")
         job = reader.parse(content, **FAST)

@@ -13,6 +13,7 @@ from domain.money import budget_fit
 from domain.money.amounts import Millicredits
 from domain.money.budget_fit import BudgetCapacity, Fit, fit_all
 from domain.money.budgets import GLOBAL_DAY, Period, parse_budget_key, window_at
+from domain.reach import EVERYTHING
 
 ZONE = ZoneInfo("Europe/Berlin")
 NOW = datetime(2026, 11, 24, 12, 0, tzinfo=UTC)
@@ -23,11 +24,13 @@ UPLOADS = parse_budget_key("token:uploads/day")
 
 
 def day(amount: int, taken: int = 0, extra: int = 0, until: datetime | None = None) -> BudgetCapacity:
-    return BudgetCapacity(GLOBAL_DAY, Millicredits(amount), Millicredits(taken), Millicredits(extra), until)
+    return BudgetCapacity(
+        GLOBAL_DAY, Millicredits(amount), Millicredits(taken), Millicredits(extra), until, readers=EVERYTHING
+    )
 
 
 def month(amount: int, taken: int = 0) -> BudgetCapacity:
-    return BudgetCapacity(TENANT_MONTH, Millicredits(amount), Millicredits(taken))
+    return BudgetCapacity(TENANT_MONTH, Millicredits(amount), Millicredits(taken), readers=EVERYTHING)
 
 
 def fits(amounts: list[int], *rooms: BudgetCapacity) -> list[Fit]:
@@ -107,7 +110,9 @@ def test_budget_lowered_below_spending_blocks_new_documents() -> None:
 
 
 def test_token_budget_reason_hides_its_amounts() -> None:
-    later, never = fits([4000, 10_001], BudgetCapacity(UPLOADS, Millicredits(10_000), Millicredits(9000)))
+    later, never = fits(
+        [4000, 10_001], BudgetCapacity(UPLOADS, Millicredits(10_000), Millicredits(9000), readers=EVERYTHING)
+    )
     assert (dollars(later), dollars(never)) == (["$0.005"], ["$0.01250125"]), "only the document's own cost"
     for fit in (later, never):
         assert "uploads" in fit.reason
