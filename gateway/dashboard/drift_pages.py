@@ -9,9 +9,7 @@ import falcon.asgi
 
 from domain.errors import RequestRejected
 from domain.money.amounts import Unit, parse_amount
-from domain.money.discrepancies import advice_for
-from domain.money.settlement import DriftKind
-from gateway.dashboard.drift_view import DRIFTS_PATH, MAX_DRIFTS, drift_view
+from gateway.dashboard.drift_view import DRIFTS_PATH, MAX_DRIFTS, drift_view, notes_for
 from gateway.dashboard.form_errors import FieldChecks, only_field
 from gateway.dashboard.frame import Page, PageLoader, redirect
 from gateway.dashboard.money import Formatter, Viewer
@@ -26,7 +24,6 @@ from gateway.resource import requires
 from gateway.v1.money.drifts import MAX_EXPLANATION_LENGTH, DriftService, Explanation
 from models.admin.tokens import TokenScope
 from models.money import drifts
-from models.money.wrong_prices import by_drift, find_wrong_prices
 
 EXPLAINED: Final = BoolParameter("explained", "List the explained discrepancies instead of the open ones.")
 BEFORE: Final = IntParameter("before", "The last discrepancy of the previous page.", default=0, maximum=10**17)
@@ -43,11 +40,11 @@ class DriftsPage(Page):
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             rows = drifts.list_drifts(MAX_DRIFTS + 1, is_explained=is_explained, before=before, reach=viewer.reach)
-            wrong_prices = [] if is_explained else find_wrong_prices(viewer.reach)
-            current = formatter.settings.prices_at(formatter.now)
+            notes = notes_for(viewer.reach, formatter)
+            wrong_prices = [] if is_explained else notes.wrong_prices
             return {
-                "drifts": [drift_view(row, formatter) for row in rows[:MAX_DRIFTS]],
-                "wrong_prices": [(price, price.advice(current)) for price in wrong_prices],
+                "drifts": [drift_view(row, formatter, notes) for row in rows[:MAX_DRIFTS]],
+                "wrong_prices": [(price, price.advice(notes.current)) for price in wrong_prices],
                 "is_explained": is_explained,
                 "before": before,
                 "is_later": before is not None,
@@ -95,15 +92,15 @@ def _drift_loader(req: falcon.asgi.Request, drift_id: int, fields: Mapping[str, 
 
     def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         row = drifts.get_drift(drift_id, reach=viewer.reach)
-        wrong_price = by_drift(find_wrong_prices(viewer.reach)).get(drift_id)
+        notes = notes_for(viewer.reach, formatter)
         return {
-            "drift": drift_view(row, formatter),
+            "drift": drift_view(row, formatter, notes),
             "before": before,
-            "wrong_price": wrong_price,
-            "advice": advice_for(DriftKind(row.kind), wrong_price, formatter.settings.prices_at(formatter.now)),
+            "wrong_price": notes.wrong_price(row),
+            "advice": notes.advice(row),
             "may_explain": viewer.is_admin,
             "may_correct": row.attempt.assumed or drifts.is_manually_explained(row),
-            "fields": {"explanation": row.explanation if row.explained_at else "", **fields},
+            "fields": {"explanation": notes.explanation(row) if row.explained_at else "", **fields},
             "most_words": MAX_EXPLANATION_LENGTH,
         }
 

@@ -8,8 +8,10 @@ from uuid import UUID
 from domain.money.amounts import format_credits_with_unit
 from domain.money.discrepancies import ExpectedPrice
 from domain.money.settlement import DriftKind
+from domain.reach import Reach
 from gateway.dashboard.money import Amount, Formatter
 from gateway.dashboard.words.labels import counted, words
+from gateway.v1.money.drift_notes import DriftNotes
 from models.money import drifts
 from models.tables import Drift
 
@@ -50,16 +52,21 @@ class DriftView:
     explanation: str | None
 
 
-def job_drift_views(job_id: UUID, formatter: Formatter) -> list[DriftView]:
+def notes_for(reach: Reach, formatter: Formatter) -> DriftNotes:
+    return DriftNotes(reach, formatter.settings.prices_at(formatter.now))
+
+
+def job_drift_views(job_id: UUID, formatter: Formatter, reach: Reach) -> list[DriftView]:
     """Return a job's discrepancies, including the explained ones."""
-    return [drift_view(drift, formatter) for drift in drifts.list_drifts(MAX_DRIFTS, is_explained=None, job_id=job_id)]
+    notes = notes_for(reach, formatter)
+    found = drifts.list_drifts(MAX_DRIFTS, is_explained=None, job_id=job_id)
+    return [drift_view(drift, formatter, notes) for drift in found]
 
 
-def drift_view(drift: Drift, formatter: Formatter) -> DriftView:
+def drift_view(drift: Drift, formatter: Formatter, notes: DriftNotes) -> DriftView:
     attempt = drift.attempt
     formatter = formatter.priced_at(drift.at)
     expected = drifts.expected_price_of(drift)
-    explained = drift.explained_at
     document = attempt.job.document
     return DriftView(
         drift_id=drift.drift_id,
@@ -78,11 +85,16 @@ def drift_view(drift: Drift, formatter: Formatter) -> DriftView:
         is_entered_above_reservation=drifts.is_entered_above_reservation(drift),
         at=formatter.time(drift.at),
         next_check=None if drift.due_at is None else formatter.time(drift.due_at),
-        explained=None
-        if explained is None
-        else f"{formatter.time(explained)} by {drift.explained_by or 'the provider'}",
-        explanation=drift.explanation,
+        explained=_describe_explained(drift, formatter, notes),
+        explanation=notes.explanation(drift),
     )
+
+
+def _describe_explained(drift: Drift, formatter: Formatter, notes: DriftNotes) -> str | None:
+    if drift.explained_at is None:
+        return None
+    author = "the provider" if drift.explained_by is None else notes.explained_by(drift) or "an admin"
+    return f"{formatter.time(drift.explained_at)} by {author}"
 
 
 def _describe_basis(expected: ExpectedPrice) -> str:

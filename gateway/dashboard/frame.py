@@ -117,6 +117,7 @@ def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, obje
         "token_name": bearer.name,
         "is_admin": bearer.has_scope(TokenScope.ADMIN),
         "sees_all": bearer.sees_all_tenants,
+        "sees_global_money": bearer.reach.sees_global_money,
         "is_private": bearer.is_private,
         "form_key": current_session(req).form_key,
     }

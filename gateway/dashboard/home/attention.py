@@ -65,7 +65,7 @@ def attention_items(
     """List a viewer's items. `dead_letters` is their number, or None if they could not be counted."""
     items = [
         *_store_items(viewer, store_problem),
-        *_provider_items(mode, formatter),
+        *_provider_items(viewer, mode, formatter),
         *_budget_items(today, mode.mode),
         *_job_items(viewer, formatter, today),
         *_fallback_items(viewer, formatter, purchases),
@@ -93,7 +93,7 @@ def _store_items(viewer: Viewer, problem: str | None) -> Iterator[Item]:
     yield Item("store", "Uploads are being refused", detail, is_urgent=True)
 
 
-def _provider_items(mode: ModeResponse, formatter: Formatter) -> Iterator[Item]:
+def _provider_items(viewer: Viewer, mode: ModeResponse, formatter: Formatter) -> Iterator[Item]:
     if mode.mode is Mode.LOCAL:
         return
     if read_flags().is_frozen:
@@ -102,7 +102,8 @@ def _provider_items(mode: ModeResponse, formatter: Formatter) -> Iterator[Item]:
     if is_out_of_credits(mode.mode, formatter.now):
         until = mode.out_of_credits_until
         when = "with the next job" if until is None else f"at {formatter.time(until)}"
-        detail = f"To resume, {ADD_CREDITS}. Parsegate tries again {when}."
+        advice = f"To resume, {ADD_CREDITS}." if viewer.reach.sees_global_money else "Tell an admin."
+        detail = f"{advice} Parsegate tries again {when}."
         title = "The LlamaParse account is out of credits"
         yield Item("credits", title, detail, "View status", url(SERVICE_PATH), is_urgent=True)
     stopped = [words(each.endpoint, "endpoint") for each in mode.endpoints if each.state is not BreakerState.CLOSED]

@@ -40,7 +40,6 @@ from models.jobs.local_choices import mode_kept_by_retry
 from models.jobs.queue_position import estimate_start
 from models.jobs.records import latest_job
 from models.jobs.redo import WITHOUT_RESULT, job_with_result
-from models.jobs.visibility import without_hidden_jobs
 from models.money.job_savings import saved_by_job
 from models.storage.completeness import completeness_of
 from models.tables import Job
@@ -118,17 +117,12 @@ class JobPage(Page):
         estimate = estimate_of(job, self._settings.prices_at(formatter.now))
         seen = JobView.from_job(job, formatter, completeness_of(source), saving)
         advises_options = (has_long_sheet(job) or is_non_document(job)) and not would_fail_again(job)
+        timeline = load_timeline(job.job_id, formatter, is_admin=viewer.is_admin, reach=viewer.reach)
         return {
-            "story": [
-                (
-                    formatter.precise_time(entry.at),
-                    replace(entry, description=without_hidden_jobs(entry.description, viewer.reach)),
-                )
-                for entry in load_timeline(job.job_id, formatter, is_admin=viewer.is_admin)
-            ],
+            "story": [(formatter.precise_time(entry.at), entry) for entry in timeline],
             "job": job,
             "source": source,
-            "drifts": job_drift_views(job.job_id, formatter),
+            "drifts": job_drift_views(job.job_id, formatter, viewer.reach),
             "seen": _as_withheld(seen) if advises_options else seen,
             "has_user": job.document.user_id != NO_USER,
             "is_final": state in FINAL,

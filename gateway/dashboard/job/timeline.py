@@ -10,6 +10,7 @@ from uuid import UUID
 from domain.job.transitions import CANCELLED_BY
 from domain.money.budgets import parse_budget_key
 from domain.ratelimit.policy import CallOutcome, EndpointGroup
+from domain.reach import Reach
 from domain.wire.messages import ACTORS
 from gateway.dashboard.money import Formatter
 from gateway.dashboard.words.labels import words
@@ -18,6 +19,7 @@ from models.admin.rejected_webhooks import rejections_for_job
 from models.jobs.attempts import for_job
 from models.jobs.message_log import MessageOutcome, messages_of
 from models.jobs.records import history
+from models.jobs.visibility import without_hidden_jobs
 from models.money.ledger import entries
 from models.outbox.deliveries import EVENTS, events_of_job, is_failing
 from models.outbox.job_webhooks import urls_of
@@ -63,12 +65,12 @@ LEDGER_LABELS: Final = {
 }
 
 
-def load_timeline(job_id: UUID, formatter: Formatter, *, is_admin: bool) -> list[TimelineEntry]:
+def load_timeline(job_id: UUID, formatter: Formatter, *, is_admin: bool, reach: Reach) -> list[TimelineEntry]:
     """Return a job's timeline, oldest first. Only admins see rejected webhooks, since others may have sent them."""
     attempts = for_job(job_id)
     timeline = [*_message_entries(job_id, formatter), *_history_entries(job_id, attempts), *_call_entries(job_id)]
     for attempt in attempts:
-        timeline += [_ledger_entry(entry, formatter) for entry in entries(attempt.attempt_id)]
+        timeline += [_ledger_entry(entry, formatter, reach) for entry in entries(attempt.attempt_id)]
     events = events_of_job(job_id)
     urls = urls_of([event.target for event in events])
     for event in events:
@@ -78,6 +80,7 @@ def load_timeline(job_id: UUID, formatter: Formatter, *, is_admin: bool) -> list
         for row in rejections_for_job(job_id):
             description = f"Webhook rejected: {describe_reason(row.reason)} ({row.reason})"
             timeline.append(TimelineEntry(row.at, "webhook", description))
+    timeline = [replace(entry, description=without_hidden_jobs(entry.description, reach)) for entry in timeline]
     return sorted(timeline, key=lambda item: item.at)
 
 
@@ -124,11 +127,14 @@ def _call_entry(call: Permit) -> TimelineEntry:
     return TimelineEntry(call.used_at, "call", f"{CALL_LABELS[EndpointGroup(call.group)]}: {outcome}")
 
 
-def _ledger_entry(entry: LedgerEntry, formatter: Formatter) -> TimelineEntry:
+def _ledger_entry(entry: LedgerEntry, formatter: Formatter, reach: Reach) -> TimelineEntry:
     amount = formatter.priced_at(entry.at).amount(abs(entry.amount))
     budget = parse_budget_key(entry.budget).description
     description = f"{amount.credits} ({amount.usd}) {LEDGER_LABELS[entry.kind]} {budget}, {entry.window_name}"
-    return TimelineEntry(entry.at, "money", f"{description}: {entry.why}")
+    may_quote_explanation = entry.kind == "adjust"  # See `DriftNotes`.
+    if reach.sees_global_money or not may_quote_explanation:
+        description = f"{description}: {entry.why}"
+    return TimelineEntry(entry.at, "money", description)
 
 
 def _delivery_entries(event: Delivery, destination: str) -> Iterator[TimelineEntry]:

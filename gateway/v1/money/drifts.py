@@ -11,7 +11,7 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, Field, StrictBo
 from domain.errors import RequestConflict, RequestRejected
 from domain.job.events import CostCorrected
 from domain.money.amounts import MAX_CREDITS, MILLI, Millicredits, to_credits
-from domain.money.discrepancies import WrongPrice, advice_for
+from domain.money.discrepancies import WrongPrice
 from domain.money.prices import Prices
 from domain.money.settlement import DriftKind
 from domain.reach import Reach
@@ -28,6 +28,7 @@ from gateway.http.responses import (
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, Service, operation, requires
+from gateway.v1.money.drift_notes import DriftNotes
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.snapshot import locked
@@ -88,6 +89,7 @@ class DriftResponse(ResponseModel):
     `priced_credits` were reserved, and `settled_credits` are currently recorded for the attempt. `expected_credits` is
     `pages` times `page_credits`, or the reservation if those are null. If `expected_is_maximum`, a lower bill would be
     right too. `difference_credits` is the bill less the expected price. `advice` is null once it is explained.
+    `explanation`, `explained_by` and `advice` are null for a token that does not see the global budgets.
     """
 
     drift_id: int
@@ -113,7 +115,7 @@ class DriftResponse(ResponseModel):
     advice: str | None
 
     @classmethod
-    def from_drift(cls, drift: Drift, advice: str | None = None) -> Self:
+    def from_drift(cls, drift: Drift, notes: DriftNotes) -> Self:
         attempt = drift.attempt
         expected = drifts.expected_price_of(drift)
         return cls(
@@ -135,9 +137,9 @@ class DriftResponse(ResponseModel):
             at=drift.at,
             asked_again_at=drift.due_at,
             explained_at=drift.explained_at,
-            explained_by=drift.explained_by,
-            explanation=drift.explanation,
-            advice=advice if drift.explained_at is None else None,
+            explained_by=notes.explained_by(drift),
+            explanation=notes.explanation(drift),
+            advice=notes.advice(drift),
         )
 
 
@@ -191,7 +193,8 @@ class Drifts(Resource):
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List billing discrepancies.
 
-        Returns unexplained discrepancies, newest first. A non-admin token sees only its own tenant's.
+        Returns unexplained discrepancies, newest first. A non-admin token sees only its own tenant's. Explanations,
+        advice and `wrong_prices` need a token that sees the global budgets.
 
         Raises:
             Problem: 400, a parameter is malformed.
@@ -203,14 +206,11 @@ class Drifts(Resource):
     def _list(self, limit: int, is_explained: bool | None, job_id: UUID | None, reach: Reach) -> DriftsResponse:
         found = drifts.list_drifts(limit, is_explained=is_explained, job_id=job_id, reach=reach)
         listed_ids = {drift.drift_id for drift in found}
-        wrong_prices = [price for price in find_wrong_prices(reach) if listed_ids.intersection(price.drift_ids)]
-        causes = by_drift(wrong_prices)
         current = self._settings.prices_at(self._clock())
+        notes = DriftNotes(reach, current)
+        wrong_prices = [price for price in notes.wrong_prices if listed_ids.intersection(price.drift_ids)]
         return DriftsResponse(
-            items=[
-                DriftResponse.from_drift(drift, advice_for(DriftKind(drift.kind), causes.get(drift.drift_id), current))
-                for drift in found
-            ],
+            items=[DriftResponse.from_drift(drift, notes) for drift in found],
             wrong_prices=[WrongPriceResponse.from_price(price, current) for price in wrong_prices],
         )
 
@@ -271,7 +271,8 @@ class DriftService(Service):
                 drifts.explain_open(outdated, text, now=now, by=bearer.name)
             drifts.explain(drift, text, now=now, by=bearer.name)
             also_explained = drifts.explain_open(others, text, now=now, by=bearer.name)
-        response = ExplainedResponse.from_drift(drifts.get_drift(drift_id))
+        notes = DriftNotes(bearer.reach, self._settings.prices_at(now))
+        response = ExplainedResponse.from_drift(drifts.get_drift(drift_id), notes)
         return response.model_copy(update={"also_explained": also_explained})
 
 

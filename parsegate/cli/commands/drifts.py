@@ -126,6 +126,8 @@ def _format_basis(drift: Mapping[str, Any]) -> str:
 
 def _format_notes(drift: Mapping[str, Any]) -> str:
     if drift["explained_at"] is not None:
+        if drift["explanation"] is None:
+            return ": explained"
         return f": {drift['explanation']} ({drift['explained_by'] or 'automatic'})"
     next_check = drift["asked_again_at"]
     notes = [

@@ -16,6 +16,7 @@ from actors.middleware.chain import build_middleware
 from actors.middleware.message_log import MAX_BUFFERED, MessageLog
 from actors.registry import declare_actors
 from domain.errors import StoreUnavailable
+from domain.reach import EVERYTHING
 from domain.settings import Mode
 from domain.wire.messages import QUEUES, Message
 from gateway.dashboard.job.timeline import OUTCOME_LABELS, load_timeline
@@ -81,7 +82,9 @@ def test_timeline_has_every_message_from_submission_to_event(world: World) -> No
     submission = submission_message(world)
     run_worker(world, submission)
     run_worker(world, submission, Message.for_actor("notify", world.now(), delivery_id=Delivery.get().delivery_id))
-    timeline = load_timeline(Job.get().job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
+    timeline = load_timeline(
+        Job.get().job_id, Formatter.at(world.now(), world.services.settings), is_admin=False, reach=EVERYTHING
+    )
     shown = [moment.description for moment in timeline if moment.kind == "message"]
     assert timeline[0].kind == "message"
     assert "2 times" in shown[0]
@@ -145,7 +148,9 @@ def test_database_error_does_not_stop_the_message_log(world: World) -> None:
 def test_timeline_shows_actors_that_no_longer_exist(world: World) -> None:
     job = create_job(world.now())
     record_messages([HandledMessage(("job_id", job.job_id), "renamed", MessageOutcome.DONE, world.now())])
-    timeline = load_timeline(job.job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
+    timeline = load_timeline(
+        job.job_id, Formatter.at(world.now(), world.services.settings), is_admin=False, reach=EVERYTHING
+    )
     assert (timeline[-1].kind, "renamed" in timeline[-1].description) == ("message", True)
 
 

@@ -16,7 +16,7 @@ from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, hou
 from domain.money.settlement import DriftKind
 from domain.settings import Settings
 from gateway.dashboard.drift_view import DRIFT_LABELS as KIND_LABELS
-from gateway.dashboard.drift_view import MAX_DRIFTS, drift_view
+from gateway.dashboard.drift_view import MAX_DRIFTS, drift_view, notes_for
 from gateway.dashboard.money import (
     MAX_TENANTS,
     BudgetView,
@@ -65,7 +65,9 @@ def seen(bearer: Bearer = ADMIN, now: datetime = NOON, settings: Settings = SETT
 
 
 def open_drifts(bearer=ADMIN):
-    return [drift_view(drift, Formatter.at(NOON, SETTINGS)) for drift in list_drifts(MAX_DRIFTS, reach=bearer.reach)]
+    formatter = Formatter.at(NOON, SETTINGS)
+    notes = notes_for(bearer.reach, formatter)
+    return [drift_view(drift, formatter, notes) for drift in list_drifts(MAX_DRIFTS, reach=bearer.reach)]
 
 
 def only(found: MoneyOverview) -> BudgetView:

@@ -9,6 +9,7 @@ import pytest
 from domain.job.states import JobState
 from domain.money.budgets import GLOBAL_DAY
 from domain.ratelimit.policy import CallOutcome, EndpointGroup, configured_limits
+from domain.reach import EVERYTHING
 from domain.wire.messages import EventMessage
 from gateway.dashboard.job.timeline import CALL_LABELS, load_timeline
 from gateway.dashboard.job.timeline import LEDGER_LABELS as ENTRY_LABELS
@@ -47,9 +48,9 @@ def test_timeline_has_steps_calls_ledger_entries_events_and_webhooks(
         )
         world.drain()
         writer = Formatter.at(world.now(), world.services.settings)
-        timeline = load_timeline(job.job_id, writer, is_admin=True)
+        timeline = load_timeline(job.job_id, writer, is_admin=True, reach=EVERYTHING)
         entries = [(moment.kind, moment.description, moment.initiator) for moment in timeline]
-        others = load_timeline(job.job_id, writer, is_admin=False)
+        others = load_timeline(job.job_id, writer, is_admin=False, reach=EVERYTHING)
     assert [moment.at for moment in timeline] == sorted(moment.at for moment in timeline)
     for kind, words, initiator in (
         ("step", "Received:", "submit message"),
@@ -76,7 +77,9 @@ def test_redundant_webhook_appears_once(simulator: RunningSimulator, tmp_path: P
         event = EventMessage.model_validate({"job_id": job.job_id, "body_sha256": "0f" * 32, **fields})
         for _ in range(2):
             world.handle_event(event)
-        timeline = load_timeline(job.job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
+        timeline = load_timeline(
+            job.job_id, Formatter.at(world.now(), world.services.settings), is_admin=False, reach=EVERYTHING
+        )
     assert [moment.kind for moment in timeline if "parse.success" in moment.description] == ["event"]
 
 
@@ -91,7 +94,7 @@ def test_timeline_shows_pending_calls_and_delivery_outcomes(tmp_path: Path) -> N
         )
         deliveries.mark_delivered(delivered, now)
         deliveries.mark_failed(failed, "answered 500", now=now, due_at=None)
-        timeline = load_timeline(job.job_id, Formatter.at(now, settings), is_admin=False)
+        timeline = load_timeline(job.job_id, Formatter.at(now, settings), is_admin=False, reach=EVERYTHING)
     (call,) = [moment.description for moment in timeline if moment.kind == "call"]
     assert call.startswith(CALL_LABELS[EndpointGroup.CREATE])
     assert not re.search(r"\d|\bok\b", call), "no outcome or duration before the response"
@@ -110,7 +113,7 @@ def test_frequent_polls_share_an_entry(tmp_path: Path) -> None:
         limiter = RateLimiter(configured_limits(settings), server_now)
         for outcome in [CallOutcome.OK] * 30 + [CallOutcome.FAILED, CallOutcome.OK]:
             limiter.finish(limiter.acquire(EndpointGroup.READ, uuid4(), job.job_id).permit_id, outcome)
-        timeline = load_timeline(job.job_id, Formatter.at(now, settings), is_admin=False)
+        timeline = load_timeline(job.job_id, Formatter.at(now, settings), is_admin=False, reach=EVERYTHING)
     summary, *others = [moment.description for moment in timeline if moment.kind == "call"]
     assert "29 times" in summary
     assert len(others) == 3

@@ -64,7 +64,7 @@ def test_one_explanation_covers_only_the_bills_at_the_same_price(gateway):
     options = {"processing_options": {"confidence_score_effort": "high"}}
     Job.update(options=options).where(Job.job_id == with_surcharge.job_id).execute()
     assert groups(gateway) == [[4, 3, 2, 1]]
-    assert groups(gateway, TokenScope.READ, "acme") == [[2, 1]]
+    assert groups(gateway, TokenScope.READ, "acme") == []
 
     admin = gateway.client(TokenScope.ADMIN)
     alone = admin.post("/v1/drifts/4/explain", json={"explanation": "Refunded"}).json()
