@@ -19,6 +19,7 @@ from domain.job.states import AttemptState
 from domain.job.waiting import ACCOUNT, NEEDS_HIGHER_LIMIT
 from domain.money.amounts import Millicredits
 from domain.money.page_limits import PagePlan, plan_range, replan_pages
+from domain.result.provider_encoding import knows_encoding_better
 from domain.settings import Mode
 from models.jobs import duplicates, queue, records
 from models.jobs.snapshot import Snapshot
@@ -43,7 +44,13 @@ def plan_job(context: Context, job: Job, *, easy: PageSet | None = None) -> Plan
         known = duplicates.find_duplicates(job, context.settings, context.clock()).known
     if not awaits_routing(job):
         easy = EMPTY
-    return plan(coverage_of(job), known, inherited=inherited_pages(job), easy=easy, engine=context.engine_for(job))
+    prefers_easy = awaits_routing(job) and knows_encoding_better(
+        job.page_count, encoding=job.document.encoding, charset=job.document.charset
+    )
+    engine = context.engine_for(job)
+    return plan(
+        coverage_of(job), known, inherited=inherited_pages(job), easy=easy, engine=engine, prefers_easy=prefers_easy
+    )
 
 
 def plan_before_paying(context: Context, job: Job) -> tuple[Plan, duplicates.Duplicates]:

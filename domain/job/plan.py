@@ -75,6 +75,7 @@ def plan(
     inherited: PageSet | None = None,
     easy: PageSet | None = EMPTY,
     engine: Engine = Engine.PROVIDER,
+    prefers_easy: bool = False,
 ) -> Plan:
     """Divide the missing pages.
 
@@ -84,11 +85,12 @@ def plan(
         easy: the pages that routing may keep local, or None if they are not classified yet. They do not stay local if
             the provider's version of every page can be copied.
         engine: the parser for the pages that cannot be copied. The local parser does not wait for other jobs.
+        prefers_easy: the easy pages stay local in any case, because the provider's version may be wrong.
     """
     keep = None if inherited is None else coverage.missing & inherited
     missing = coverage.missing - (keep or EMPTY)
     copy, rest = _choose_sources(missing, known)
-    if not rest:
+    if not rest and not (prefers_easy and missing):
         return Plan(keep=keep, copy=copy)
     if easy is None:
         return Plan(keep=keep, classify=missing)

@@ -13,6 +13,7 @@ from domain.job.page_ranges import billable_pages
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.plan import Plan, plan
 from domain.job.states import JobState
+from domain.result.provider_encoding import knows_encoding_better
 from domain.settings import Settings
 from models.jobs.duplicates import find_duplicates
 from models.tables import Document, Job
@@ -30,12 +31,14 @@ def plan_submission(
     private_user: UUID | None,
     count: PageCount,
     easy: PageSet = EMPTY,
+    encoding: str | None = None,
 ) -> Plan:
     """Where the pages would come from. `buy` is open-ended if the count is an estimate.
 
     Args:
         private_user: as for `work_keys_for`.
         easy: the pages that routing would keep local.
+        encoding: the one that the submission states.
     """
     keys = work_keys_for(settings, sha256, filename, tier, options, tenant, private_user)
     job = Job(
@@ -53,7 +56,8 @@ def plan_submission(
         work_key=keys.own,
         shared_key=keys.shared,
     )
-    return plan(coverage_of(job), find_duplicates(job, settings, now).known, easy=easy)
+    prefers_easy = knows_encoding_better(job.page_count, encoding=encoding, charset=None)
+    return plan(coverage_of(job), find_duplicates(job, settings, now).known, easy=easy, prefers_easy=prefers_easy)
 
 
 def find_unpaid_pages(

@@ -16,6 +16,7 @@ from gateway.http.bulkhead import Bulkhead
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.v1.money.page_counts import MAX_PAGES, Counted, Unpriced
+from parsegate_local.examined_file import ExaminedFile
 from parsegate_local.pool import MAX_CHILDREN, ParserPool
 
 TIME_LIMIT_S: Final = 20.0
@@ -81,6 +82,9 @@ class LocalPageCounter:
         )
         if (reason := why_not_kept(classified)) is not None:
             return replace(document, routing_note=routing_note(reason, document.pages, submission.options))
+        if submission.encoding is not None:  # It decides between the local text and one that is paid for.
+            is_unstated = ExaminedFile(self._parsers, content, document.filename).has_unstated_encoding
+            document = replace(document, pages=replace(document.pages, has_unstated_encoding=is_unstated))
         return replace(document, local_pages=classified.saved_pages, easy=easy_pages(classified))
 
 

@@ -36,6 +36,7 @@ def with_reused_pages(settings: Settings, now: datetime, submission: Submission,
             private_user=submission.private_user,
             count=document.pages,
             easy=document.easy,
+            encoding=submission.encoding,
         )
     except RequestRejected:
         return document  # Pricing reports it.
