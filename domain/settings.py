@@ -174,6 +174,7 @@ class Settings(BaseModel):
     _location_warnings: tuple[str, ...] = PrivateAttr(default=())
     _proxy_variables: dict[str, str] = PrivateAttr(default={})
     _local_override: LocalOverride | None = PrivateAttr(default=None)
+    _reuse_url: str | None = PrivateAttr(default=None)
 
     database_url: Annotated[SecretStr | None, BeforeValidator(parse_database_url)] = _setting(
         "PARSEGATE_DATABASE_URL", secret=True
@@ -403,6 +404,17 @@ class Settings(BaseModel):
     def local_override(self) -> LocalOverride | None:
         """Set if the mode is local because the environment contradicts ``.env``."""
         return self._local_override
+
+    @property
+    def reuse_url(self) -> str:
+        """The provider's address as far as reuse is concerned. Results are never reused between two of these."""
+        return self._reuse_url or self.base_url
+
+    def with_reuse_url(self, url: str) -> Settings:
+        """Return the settings for a provider whose address changes, and whose results are known under `url`."""
+        settings = self.model_copy()
+        settings._reuse_url = url
+        return settings
 
     def for_simulator(self) -> Settings:
         """Return the settings for `--simulator`. It uploads nothing, so it needs no `local_override`."""

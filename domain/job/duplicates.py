@@ -116,7 +116,7 @@ def old_work_keys(
     scope = None if settings.reuse_across_tenants else tenant
     routings: tuple[dict[str, str], ...] = ({}, {"routing": "auto"}, {"routing": "auto-2"})
     variants = (effective_options(options) | routing for routing in routings)
-    return {_digest(content_sha256, extension(filename), tier, keyed, settings.base_url, scope) for keyed in variants}
+    return {_digest(content_sha256, extension(filename), tier, keyed, settings.reuse_url, scope) for keyed in variants}
 
 
 def owner(tenant: str, private_user: UUID | None) -> str:
@@ -152,7 +152,7 @@ def work_key_for(
         return None
     is_shared = settings.reuse_across_tenants and private_user is None
     scope = None if is_shared else owner(tenant, private_user)
-    return work_key(content_sha256, filename, tier, options, base_url=settings.base_url, tenant=scope)
+    return work_key(content_sha256, filename, tier, options, base_url=settings.reuse_url, tenant=scope)
 
 
 def work_keys_for(

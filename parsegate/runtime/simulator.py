@@ -13,6 +13,8 @@ from domain.settings import SIMULATOR_KEY, Settings
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 
 SIMULATOR_PORT: Final = 9009
+USUAL_URL: Final = f"http://127.0.0.1:{SIMULATOR_PORT}"
+"""A trial's results are known under this address, so that they are reused whichever port was free."""
 SIMULATOR_BUDGET_USD: Final = Decimal(10)
 
 
@@ -41,4 +43,4 @@ def _settings_for(settings: Settings, simulator: RunningSimulator, listener: soc
     }
     if not settings.budget_is_set:
         changes["daily_budget_usd"] = SIMULATOR_BUDGET_USD
-    return settings.model_copy(update=changes)
+    return settings.model_copy(update=changes).with_reuse_url(USUAL_URL)

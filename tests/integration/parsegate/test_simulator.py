@@ -6,6 +6,7 @@ from pathlib import Path
 
 import httpx
 
+from domain.job.duplicates import work_key, work_key_for
 from domain.settings import read_settings
 from gateway.server.threaded import bind
 from parsegate.runtime.simulator import running_simulator
@@ -27,3 +28,18 @@ def test_simulators_started_concurrently_get_distinct_ports(tmp_path: Path) -> N
 
     with ThreadPoolExecutor(AT_ONCE) as threads:
         assert len(set(threads.map(start, range(AT_ONCE)))) == AT_ONCE
+
+
+def test_a_trials_pages_are_known_on_any_port(tmp_path):
+    settings = read_settings({"PARSEGATE_DATA_DIR": str(tmp_path)}, None)
+    work = ("0" * 64, "a.pdf", "fast", {})
+    with (
+        bind("127.0.0.1", 0) as listening,
+        running_simulator(settings, listening) as first,
+        running_simulator(settings, listening) as second,
+    ):
+        keys = {work_key_for(using, *work, "default") for using in (first, second)}
+
+    assert first.base_url != second.base_url
+    assert keys == {work_key(*work, base_url="http://127.0.0.1:9009", tenant="default")}
+    assert work_key_for(settings, *work, "default") not in keys
