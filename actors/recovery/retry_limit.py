@@ -10,6 +10,7 @@ from typing import Final
 from actors.admission.reservations import plan_before_paying
 from actors.context import Context
 from domain.errors import CredentialRefused, DocumentRefused, InvalidResponse, ParsegateError, ProviderUnavailable
+from domain.job.failure_advice import CHECK_AND_RETRY
 from llamaparse.provider import Forbidden
 from models.jobs import attempts
 from models.jobs.attempts import any_created_between, failed_since_last_accepted
@@ -55,7 +56,7 @@ def attempt_limit_error(context: Context, job: Job) -> DocumentRefused | None:
     count = sum(map(_accepted_others, attempts.never_made_at(job.job_id)))
     if count < MAX_ATTEMPTS or not plan_before_paying(context, job)[0].is_ready_to_parse:
         return None
-    return _limit_error(f"{count} attempts. Check the file, then retry the job.")
+    return _limit_error(f"{count} attempts. {CHECK_AND_RETRY}")
 
 
 def _accepted_others(at: datetime) -> bool:

@@ -15,7 +15,13 @@ from domain.job.coverage import needed_pages
 from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.local_kinds import LocalKind, has_local_kind, ignored_option_warnings, local_kind_of
 from domain.job.long_sheets import has_long_sheet
-from domain.job.non_documents import PRIVATE_KEY_WARNING, PUBLIC_KEY_WARNING, is_non_document, refusal_of_unknown_type
+from domain.job.non_documents import (
+    MISNAMED_KEY_NOT_UPLOADED,
+    PRIVATE_KEY_WARNING,
+    PUBLIC_KEY_WARNING,
+    is_non_document,
+    refusal_of_unknown_type,
+)
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part, last_part, undivided_part
 from domain.job.states import AttemptState, JobState, Provenance
@@ -117,6 +123,9 @@ def _describe_refusal(context: Context, job: Job, kind: LocalKind, error: Docume
         if is_non_document(job) and file.has_unknown_type:
             message = refusal_of_unknown_type(file.filename, has_private_key=file.has_private_key)
             return DocumentRefused(message, reason="UNSUPPORTED_FILE_TYPE")
+        is_unreadable = error.reason in {"PDF_IS_BROKEN", "UNSUPPORTED_FILE_TYPE"}
+        if is_non_document(job) and is_unreadable and file.has_private_key:
+            return DocumentRefused(MISNAMED_KEY_NOT_UPLOADED, reason="UNSUPPORTED_FILE_TYPE")
     return DocumentRefused(f"{error} {kind.refusal_ending}", reason=error.reason)
 
 

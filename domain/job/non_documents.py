@@ -41,6 +41,10 @@ UNKNOWN_TYPE_NOT_UPLOADED: Final = (
 """The whole refusal of such a file. It gives no way to send it, because the provider would refuse it too."""
 PRIVATE_KEY_NOT_UPLOADED: Final = "It is a private key, so it was not uploaded. No parser reads a key in this format."
 """The whole refusal of a binary key."""
+MISNAMED_KEY_NOT_UPLOADED: Final = (
+    "It is a private key, or holds one, so it was not uploaded. It is not the kind of document that its name says."
+)
+"""The whole refusal of a key that the local parser took for a damaged document, such as ``key.pdf``."""
 
 
 def refusal_of_unknown_type(filename: str, *, has_private_key: bool) -> str:

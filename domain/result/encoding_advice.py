@@ -3,10 +3,16 @@
 from collections.abc import Iterable
 from typing import Final
 
+_USUAL_ENCODINGS: Final = (
+    "It depends on the text's language: usually windows-1252 for Western Europe and the Americas, windows-1250 or "
+    "iso-8859-2 for Central Europe, and windows-1251 for Cyrillic."
+)
 GUESS_ADVICE: Final = (
     "If letters or signs are wrong, save the file as UTF-8, or state its encoding with --encoding or under Encoding in "
-    "the dashboard's Upload. The table under Encodings in docs/reference/file-types.md says which to choose."
+    f"the dashboard's Upload. {_USUAL_ENCODINGS}"
 )
+_MANUAL_REFERENCE: Final = "The table under Encodings in docs/reference/file-types.md says which to choose."
+"""Releases up to 0.17 ended the advice with this, but most readers do not have that file."""
 _HARMFUL_ADVICE: Final = (
     "If letters or signs are wrong, state the encoding, as in --encoding windows-1252 or under Encoding in "
     "the dashboard's Upload, or save the file as UTF-8."
@@ -16,4 +22,7 @@ _HARMFUL_ADVICE: Final = (
 
 def with_current_advice(stored_warnings: Iterable[str] | None) -> list[str]:
     """Return a job's warnings as they are shown."""
-    return [warning.replace(_HARMFUL_ADVICE, GUESS_ADVICE) for warning in stored_warnings or ()]
+    return [
+        warning.replace(_HARMFUL_ADVICE, GUESS_ADVICE).replace(_MANUAL_REFERENCE, _USUAL_ENCODINGS)
+        for warning in stored_warnings or ()
+    ]

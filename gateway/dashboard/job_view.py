@@ -21,7 +21,7 @@ from domain.reach import Reach
 from domain.result.completeness import Completeness
 from gateway.dashboard.money import Amount, Formatter
 from gateway.dashboard.words.labels import words
-from models.jobs.unresolved import UNSUCCESSFUL
+from models.jobs.unresolved import UNSUCCESSFUL, find_retried
 from models.money.job_savings import saved_by_job
 from models.storage.completeness import completeness_by_job
 from models.tables import Job
@@ -65,7 +65,9 @@ class JobView:
     token: str | None
 
     @classmethod
-    def from_job(cls, job: Job, formatter: Formatter, completeness: Completeness, saving: Saving) -> JobView:
+    def from_job(
+        cls, job: Job, formatter: Formatter, completeness: Completeness, saving: Saving, *, is_retried: bool
+    ) -> JobView:
         prices = formatter.priced_for(job)
         return cls(
             job_id=job.job_id,
@@ -83,7 +85,7 @@ class JobView:
             saved_by=" and ".join(name for name, amount in saving._asdict().items() if amount),
             submitted_at=formatter.time(job.created_at),
             reason=job.reason if job.state in UNSUCCESSFUL else None,
-            message=describe_message(job),
+            message=describe_message(job, is_retried=is_retried),
             warnings=completeness["warnings"],
             lacks_pages=bool(completeness["truncated"] or completeness["failed_pages"]),
             is_simulated=is_simulated(job),
@@ -97,13 +99,19 @@ class JobView:
 def job_views(jobs: Sequence[Job], formatter: Formatter, reach: Reach) -> list[JobView]:
     completeness = completeness_by_job(jobs)
     savings = saved_by_job(jobs, reach)
-    return [JobView.from_job(job, formatter, completeness[job.job_id], savings[job.job_id]) for job in jobs]
+    retried = find_retried(jobs)
+    return [
+        JobView.from_job(
+            job, formatter, completeness[job.job_id], savings[job.job_id], is_retried=job.job_id in retried
+        )
+        for job in jobs
+    ]
 
 
-def describe_message(job: Job) -> str | None:
+def describe_message(job: Job, *, is_retried: bool = False) -> str | None:
     """A job's message, to be shown beside its state. It does not repeat the state "Cancelled"."""
     if job.message is None or not job.message.startswith(CANCELLED_BY):
-        return with_advice(job.message, job.reason)
+        return with_advice(job.message, job.reason, is_retried=is_retried)
     return f"Stopped by {job.message.removeprefix(CANCELLED_BY).rstrip('.')}."
 
 

@@ -3,8 +3,10 @@
 These are polled. They read only the jobs in those states, and stop at a limit.
 """
 
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, Final
+from uuid import UUID
 
 from peewee import SQL, fn
 
@@ -38,9 +40,23 @@ def _is_queued() -> Any:
 
 def count_unresolved(since: datetime, reach: Reach, limit: int) -> int:
     """Count the failed and rejected jobs created from `since` on whose document has no later job, up to `limit`."""
+    return _count([Job.state.in_(UNSUCCESSFUL), Job.created_at >= since, ~_has_later_job()], reach, limit)
+
+
+def find_retried(jobs: Sequence[Job]) -> set[UUID]:
+    """Those of the jobs that failed or were rejected, and whose document has a later job."""
+    job_ids = [job.job_id for job in jobs if job.state in UNSUCCESSFUL]
+    if not job_ids:
+        return set()
+    with reading():
+        return {job.job_id for job in Job.select(Job.job_id).where(Job.job_id.in_(job_ids), _has_later_job())}
+
+
+def _has_later_job() -> Any:
     later: Any = Job.alias()
-    retries = later.select(later.job_id).where(later.document == Job.document, later.created_at > Job.created_at)
-    return _count([Job.state.in_(UNSUCCESSFUL), Job.created_at >= since, ~fn.EXISTS(retries)], reach, limit)
+    return fn.EXISTS(
+        later.select(later.job_id).where(later.document == Job.document, later.created_at > Job.created_at)
+    )
 
 
 def _count(conditions: list[Any], reach: Reach, limit: int) -> int:

@@ -169,7 +169,7 @@ def _job_items(viewer: Viewer, formatter: Formatter, today: MoneyOverview) -> It
         yield Item("deferred", title, detail, "View jobs", url(JOBS_PATH, state="deferred"))
     first_day = recent_days(formatter.now, FAILURE_DAYS, formatter.zone)[0]
     if failed := count_unresolved(first_day.starts_at, viewer.reach, MAX_COUNT + 1):
-        detail = f"Submitted in the last {FAILURE_DAYS} days, and not retried."
+        detail = f"Submitted in the last {FAILURE_DAYS} days, and still without a result."
         link = url(JOBS_PATH, state=UNRESOLVED, since=first_day.name)
         yield Item("failed", f"{counted_jobs(failed)} failed", detail, "Review jobs", link)
 

@@ -115,7 +115,7 @@ class JobPage(Page):
         may_retry = may_resubmit and (state in WITHOUT_RESULT or has_gaps) and not would_fail_again(job)
         saving = saved_by_job([job], viewer.reach)[job.job_id]
         estimate = estimate_of(job, self._settings.prices_at(formatter.now))
-        seen = JobView.from_job(job, formatter, completeness_of(source), saving)
+        seen = JobView.from_job(job, formatter, completeness_of(source), saving, is_retried=last.job_id != job.job_id)
         advises_options = (has_long_sheet(job) or is_non_document(job)) and not would_fail_again(job)
         timeline = load_timeline(job.job_id, formatter, is_admin=viewer.is_admin, reach=viewer.reach)
         return {

@@ -45,10 +45,11 @@ from gateway.http.responses import (
 )
 from gateway.v1.unknown_tenant import UnknownTenantNote
 from models.jobs.attempts import find_settled_and_uploaded
+from models.jobs.unresolved import find_retried
 from models.jobs.visibility import hidden_jobs, without_hidden_jobs
 from models.money.job_savings import saved_by_job
 from models.money.price_history import past_prices
-from models.storage.completeness import completeness_by_job, completeness_of
+from models.storage.completeness import completeness_by_job
 from models.tables import History, Job
 from models.trial.open_data import is_simulated
 
@@ -186,7 +187,15 @@ class JobResponse(ResponseModel):
 
     @classmethod
     def from_job(
-        cls, job: Job, settings: Settings, completeness: Completeness, saved: int, *, settled: bool, uploaded: bool
+        cls,
+        job: Job,
+        settings: Settings,
+        completeness: Completeness,
+        saved: int,
+        *,
+        settled: bool,
+        uploaded: bool,
+        is_retried: bool,
     ) -> Self:
         """Describe a job.
 
@@ -232,7 +241,7 @@ class JobResponse(ResponseModel):
             simulated=is_simulated(job),
             **completeness,
             reason=job.reason,
-            message=with_advice(job.message, job.reason),
+            message=with_advice(job.message, job.reason, is_retried=is_retried),
             waits_for=wait_cause_of(job),
             tags=job.tags,
             metadata=job.document.metadata or {},
@@ -316,13 +325,7 @@ class JobListResponse(ResponseModel):
 
 def job_response(job: Job, settings: Settings, reach: Reach) -> JobResponse:
     """Describe a job. This may query the database, so call it in a thread."""
-    saved = saved_by_job([job], reach)[job.job_id].total
-    settled, uploaded = find_settled_and_uploaded([job])
-    response = JobResponse.from_job(
-        job, settings, completeness_of(job), saved, settled=bool(settled), uploaded=bool(uploaded)
-    )
-    _remove_hidden_jobs([response], reach)
-    return response
+    return job_responses([job], settings, reach)[0]
 
 
 def job_responses(jobs: Sequence[Job], settings: Settings, reach: Reach) -> list[JobResponse]:
@@ -330,6 +333,7 @@ def job_responses(jobs: Sequence[Job], settings: Settings, reach: Reach) -> list
     completeness = completeness_by_job(jobs)
     saved = saved_by_job(jobs, reach)
     settled, uploaded = find_settled_and_uploaded(jobs)
+    retried = find_retried(jobs)
     responses = [
         JobResponse.from_job(
             job,
@@ -338,6 +342,7 @@ def job_responses(jobs: Sequence[Job], settings: Settings, reach: Reach) -> list
             saved[job.job_id].total,
             settled=job.job_id in settled,
             uploaded=job.job_id in uploaded,
+            is_retried=job.job_id in retried,
         )
         for job in jobs
     ]
