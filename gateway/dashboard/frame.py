@@ -39,10 +39,12 @@ class Page(Resource):
         load: PageLoader,
         *,
         form_error: RequestRejected | None = None,
+        warning: str | None = None,
         address: str | None = None,
     ) -> None:
         """Respond with a page. `load` returns its template context and may block. A `form_error` makes it a 422.
 
+        A `warning` says that an action was only partly done.
         If the page answers a form, Back and reload open `address`. By default, that is the page of the form.
         """
         bearer = bearer_of(req)
@@ -56,8 +58,8 @@ class Page(Resource):
         content, open_drifts, at = await run_in(self._pool, load_all)
         done = single_param(req, "done") or ""
         common = {
-            "notice": NOTICES.get(done),
-            "is_warning": done in WARNINGS,
+            "notice": warning or NOTICES.get(done),
+            "is_warning": warning is not None or done in WARNINGS,
             "at": at,
             "here": requested_page(req),
             "address": (address or page_of_form(req)) if req.method == "POST" else None,
@@ -97,10 +99,11 @@ NOTICES: Final[Mapping[str, str]] = {
     "token_revoked": "Token revoked.",
     "resent": "Event queued for delivery.",
     "resent_all": "The failing events are queued for delivery.",
+    "resent_none": "No events are failing any more, so none was sent.",
     "enabled": "Receiver enabled. The events that it missed are queued for delivery.",
 }
 """Confirmation messages, keyed by the `done` query parameter."""
-WARNINGS: Final = frozenset({"already_ended", "already_retried", "budget_unused"})
+WARNINGS: Final = frozenset({"already_ended", "already_retried", "budget_unused", "resent_none"})
 """The notices that report no plain success."""
 
 

@@ -72,6 +72,19 @@ def test_the_result_of_an_upload_survives(visit, capture):
     capture(page, "upload-result")
 
 
+@pytest.mark.parametrize("times", [1, 2])
+def test_the_result_of_an_upload_survives_the_skip_link(visit, times):
+    page = open_page(visit, "upload")
+    upload_with_a_skipped_file(page)
+    for _ in range(times):
+        page.get_by_role("link", name="Skip to content").press("Enter")
+    expect_to_survive(page, "1 of 2 files submitted")
+
+    page.get_by_role("link", name="Skip to content").press("Enter")
+    page.reload()
+    expect(page.get_by_role("heading", level=1)).to_have_text("1 of 2 files submitted")
+
+
 def test_the_review_and_the_result_of_a_bulk_action_survive(visit):
     for _ in range(5):
         create_job(NOON)

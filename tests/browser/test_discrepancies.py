@@ -5,6 +5,7 @@ from datetime import timedelta
 from playwright.sync_api import expect
 
 from domain.money.settlement import DriftKind
+from models.admin.tokens import TokenScope
 from models.tables import Attempt
 from tests.browser.day import NOON, budgets, drifted, overbilled
 from tests.support.browser_cases import PHONE_AND_DESKTOP
@@ -47,3 +48,25 @@ def test_a_cost_that_is_entered_by_hand_leaves_the_advice_about_a_wrong_price(vi
 
     expect(page.locator(".notice")).to_be_visible()
     expect(page.locator(".wrong-price")).to_contain_text("2 bills")
+
+
+@PHONE_AND_DESKTOP
+def test_a_customer_sees_that_its_bill_is_explained_but_not_how(visit, empty, capture):
+    budgets(NOON)
+    for tenant in ("acme", "globex"):
+        overbilled(NOON, pages=1, tenant=tenant)
+    admin = visit.log_in()
+    admin.goto(f"{visit.gateway.url}/dashboard/drifts")
+    admin.get_by_role("link", name="Explain all").click()
+    admin.get_by_role("textbox", name="Explanation").fill("globex was billed $0.054, refund asked")
+    capture(admin, "explain-all")
+    admin.get_by_role("button", name="Save").click()
+    expect(admin.locator(".notice")).to_be_visible()
+    visit.context.clear_cookies()
+
+    page = visit.log_in(TokenScope.READ, "acme")
+    page.goto(f"{visit.gateway.url}/dashboard/drifts?explained=true")
+
+    expect(page.locator("#drift-1")).to_contain_text("by an admin")
+    expect(page.locator("main")).not_to_contain_text("globex")
+    capture(page, "customers-discrepancies")

@@ -5,12 +5,14 @@ from playwright.sync_api import expect
 
 from domain.job.non_documents import PRIVATE_KEY_WARNING
 from domain.job.states import JobState
+from gateway.v1.money import page_counts
 from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
 from tests.integration.conftest import simulator
 from tests.support.browser_cases import NARROW, WIDE
 from tests.support.gateway_harness import uuid_of
+from tests.support.money import pdf
 from tests.support.provider.scenarios import advance
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.samples.mixed_pdfs import mixed_pdf
@@ -64,6 +66,28 @@ def test_a_retry_shows_its_price_first_and_is_made_once(site, page, capture):
     page.goto(f"/dashboard/jobs/{job.job_id}/retry")
     expect(page.locator(".warning[role=status]")).to_contain_text("already retried")
     assert Job.select().count() == 2
+
+
+def test_a_retry_that_costs_more_than_its_guess_asks_again(site, page, capture, monkeypatch):
+    monkeypatch.setattr(page_counts, "COUNT_TIMEOUT_S", 0)
+    file = ("long.pdf", pdf(20))
+    job_id = site.http.post("/v1/documents", files={"file": file}, data={"tier": "fast"}).json()["job_id"]
+    site.world.cancel(get_job(uuid_of(job_id)))
+    page.goto(f"/dashboard/jobs/{job_id}/retry")
+    expect(page.locator("#cost")).to_contain_text("its price is a guess")
+    capture(page, "retry-guess")
+    page.get_by_role("button", name="Retry and pay").click()
+    page.wait_for_url("**/jobs/*done=*")
+    page.goto("/dashboard")  # The job's page would reload itself.
+    stopped = site.world.run_until(Job.get(Job.redoes.is_null(False)))
+
+    page.goto(f"/dashboard/jobs/{stopped.job_id}")
+    expect(page.locator(".when")).to_contain_text("Costs more than was quoted")
+    capture(page, "retry-above-guess")
+    page.get_by_role("button", name="Retry").click()
+
+    expect(page.locator("#cost")).to_contain_text(" 20 credits")
+    assert site.world.stats()["uploads"] == 0
 
 
 def test_the_review_of_many_jobs_prices_only_those_that_are_uploaded(site, page, capture):
@@ -126,6 +150,8 @@ def test_a_protected_pdf_has_advice_and_no_retry(site, page):
 
     expect(page.locator(".when")).to_contain_text("Remove the password")
     expect(page.get_by_role("button", name="Retry")).to_have_count(0)
+    page.goto("/dashboard")
+    expect(page.locator("#failed")).to_contain_text("still without a result")
 
 
 def buy_all(page):
@@ -146,6 +172,7 @@ def test_the_review_prices_identical_files_once(site, page, capture):
     buy_all(page)
     expect(page.locator("#cost")).to_contain_text(" 18 credits.")
     expect(page.get_by_role("row").filter(has_text="Duplicate")).to_contain_text("Free")
+    expect(page.locator("#uploads")).to_contain_text("Up to 3 documents")
     capture(page, "buy-duplicates")
     page.get_by_role("button", name="Parse 3 jobs").click()
     expect(page.get_by_role("heading", name="3 jobs submitted")).to_be_visible()

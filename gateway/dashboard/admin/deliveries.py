@@ -98,6 +98,9 @@ class DeliveriesPage(Page):
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Resend one delivery or all failing ones, or enable a receiver again."""
         fields = await read_form(req, current_session(req))
+        if "all" in fields:
+            await self._resend_all(req, resp)
+            return
         try:
             done = await self._act(fields, Viewer(bearer_of(req)))
         except RequestConflict as error:
@@ -110,21 +113,19 @@ class DeliveriesPage(Page):
         if "endpoint" in fields:
             await run_in(self._pool, self._enable, _parse_id(fields["endpoint"]), viewer)
             return "enabled"
-        if "all" in fields:
-            await run_in(self._pool, self._resend_all, viewer)
-            return "resent_all"
         await self._redelivery.redeliver(_parse_id(fields.get("delivery", "")), viewer.bearer)
         return "resent"
 
-    def _resend_all(self, viewer: Viewer) -> None:
-        outcome = self._backlog.redeliver(viewer.bearer)
+    async def _resend_all(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        outcome = await run_in(self._pool, self._backlog.redeliver, bearer_of(req))
         if outcome.skipped:
-            raise RequestConflict(
+            warning = (
                 f"Queued {outcome.queued:,} of {counted(outcome.queued + outcome.skipped, 'event')}. "
                 "An event can be resent only once a minute, so try again in a minute."
             )
-        if not outcome.queued:
-            raise RequestConflict("No events are failing any more, so none was sent.")
+            await self._list(req, resp, warning=warning)
+        else:
+            redirect(resp, confirming_page(req, "resent_all" if outcome.queued else "resent_none"))
 
     def _enable(self, endpoint_id: UUID, viewer: Viewer) -> None:
         if viewer.user_id is not None:
@@ -134,7 +135,12 @@ class DeliveriesPage(Page):
         enable(endpoint_id, viewer.reach, initiator=viewer.bearer.name, now=self._clock())
 
     async def _list(
-        self, req: falcon.asgi.Request, resp: falcon.asgi.Response, form_error: RequestConflict | None = None
+        self,
+        req: falcon.asgi.Request,
+        resp: falcon.asgi.Response,
+        form_error: RequestConflict | None = None,
+        *,
+        warning: str | None = None,
     ) -> None:
         state, job_id, after = STATE.parse(req), JOB.parse(req), AFTER.parse(req)
         paging = Paging(req, "receivers", PAGE_SIZE)
@@ -164,7 +170,7 @@ class DeliveriesPage(Page):
                 "may_resend": viewer.bearer.has_scope(TokenScope.SUBMIT),
             }
 
-        await self._render_page(req, resp, "admin/deliveries.html", load, form_error=form_error)
+        await self._render_page(req, resp, "admin/deliveries.html", load, form_error=form_error, warning=warning)
 
 
 def _describe_budget(key: str | None) -> str | None:

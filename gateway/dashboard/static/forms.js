@@ -34,6 +34,13 @@
     document.addEventListener(name, (event) => ticked() && event.preventDefault());
   }
 
+  // "Change the mode" is outside the part that live updates replace. It follows them until the user chooses.
+  const modes = byId("modes");
+  modes?.addEventListener("click", () => delete modes.dataset.follows);
+  document.addEventListener("htmx:after:swap", () => {
+    if (modes?.dataset.follows) modes.form.elements.mode.value = byId("mode").dataset.code;
+  });
+
   const secret = byId("secret");
   if (secret) {
     byId("copy").hidden = !navigator.clipboard;

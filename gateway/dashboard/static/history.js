@@ -18,6 +18,9 @@
       // The user may have logged in again since.
       kept.querySelectorAll("[name=form_key]").forEach((field) => (field.value = formKey));
     }
+    // A link within the page, such as "Skip to content", makes a history entry of its own, which starts empty.
+    const { state } = history;
+    addEventListener("popstate", () => history.state ?? history.replaceState(state, ""));
   }
   // Unlike DOMContentLoaded, this does not wait for the other scripts.
   document.addEventListener("readystatechange", keepOrRestore, { once: true });

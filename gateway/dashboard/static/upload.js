@@ -4,6 +4,7 @@
   const byId = (id) => document.getElementById(id);
   const input = byId("file");
   const form = input.form;
+  const button = form.querySelector("button");
 
   const MAX_NAMES = 10;
   const hasFiles = (event) => event.dataTransfer?.types.includes("Files");
@@ -40,15 +41,27 @@
     describe(dropped.length < items.length ? "(Folders were left out. Drop the files in them.)" : "");
     byId("order").hidden = false;
     byId("drop").classList.remove("over");
-    form.querySelector("button").focus();
+    button.focus();
   });
 
   // If the session has ended, the login page says that nothing was uploaded, and leads to the form with these options.
   const UPLOAD_HEADER = "Parsegate-Upload-Form";
   const OPTIONS = ["tier", "routing", "encoding"];
-  const pageWithOptions = () => `/dashboard/upload?${new URLSearchParams(OPTIONS.map((name) => [name, byId(name).value]))}`;
+  const chosenOptions = () => new URLSearchParams(OPTIONS.map((name) => [name, byId(name).value]));
+  const pageWithOptions = () => `/dashboard/upload?${chosenOptions()}`;
   document.addEventListener("htmx:config:request", ({ detail }) => {
     if (input.files.length) detail.ctx.request.headers[UPLOAD_HEADER] = pageWithOptions();
+  });
+
+  // Back and reload may pass through the login too, so the address holds the options. The defaults may cost more.
+  form.addEventListener("input", ({ target }) => {
+    if (OPTIONS.includes(target.id)) history.replaceState(null, "", `${form.dataset.page}?${chosenOptions()}`);
+  });
+
+  // After Back, the form must not hold the files that it has sent, or their id. `autocomplete="off"` sees to that
+  // where the page is loaded again, and this where the browser kept it.
+  addEventListener("pageshow", (event) => {
+    if (event.persisted && form.dataset.sentAt) location.reload();
   });
 
   // After a new login in another tab, the chosen files can still be sent. Another token may be another tenant's.
@@ -57,19 +70,29 @@
     if (current?.dataset.token === form.dataset.token) form.elements.form_key.value = current.elements.form_key.value;
   }
 
+  const buttonLabel = button.textContent;
+  function offerToSendAgain() {
+    byId("unreachable").hidden = false;
+    button.textContent = buttonLabel;
+    delete form.dataset.sentAt;
+  }
+
   // The server drops a long upload that has no session, and the browser then shows only a network error.
+  // A form that cannot arrive is not sent, because its error page would lose the chosen files.
   async function checkSessionAndSend() {
+    byId("unreachable").hidden = true;
     const headers = { "HX-Request": "true", [UPLOAD_HEADER]: pageWithOptions() };
-    const response = await fetch(form.dataset.page, { headers }).catch(() => null);
-    const login = response?.headers.get("HX-Redirect");
+    const response = await fetch(form.dataset.page, { headers });
+    const login = response.headers.get("HX-Redirect");
     if (login) return location.assign(login);
-    if (response?.ok) renewFormKey(await response.text());
+    if (response.status >= 500) return offerToSendAgain();
+    if (response.ok) renewFormKey(await response.text());
     form.action = new URL(`?${new URLSearchParams({ back: pageWithOptions() })}`, form.action);
     form.submit();
   }
   document.addEventListener("submit", (event) => {
     if (event.target !== form || event.defaultPrevented) return;
     event.preventDefault();
-    checkSessionAndSend();
+    checkSessionAndSend().catch(offerToSendAgain);
   });
 })();
