@@ -3,10 +3,7 @@
 from collections.abc import Iterable
 from typing import Final
 
-_USUAL_ENCODINGS: Final = (
-    "It depends on the text's language: usually windows-1252 for Western Europe and the Americas, windows-1250 or "
-    "iso-8859-2 for Central Europe, and windows-1251 for Cyrillic."
-)
+_USUAL_ENCODINGS: Final = "That field and --help list the usual encodings by region."
 GUESS_ADVICE: Final = (
     "If letters or signs are wrong, save the file as UTF-8, or state its encoding with --encoding or under Encoding in "
     f"the dashboard's Upload. {_USUAL_ENCODINGS}"

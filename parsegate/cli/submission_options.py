@@ -87,7 +87,8 @@ exclude_option: Final = click.option(
 encoding_option: Final = click.option(
     "--encoding",
     type=Encoding(),
-    help="The local parser's charset for text that states none and is not UTF-8, such as windows-1252.",
+    help="The local parser's charset for text that states none and is not UTF-8: usually windows-1252 in Western "
+    "Europe and the Americas, windows-1250 or iso-8859-2 in Central Europe, and windows-1251 for Cyrillic.",
 )
 _OPTIONS: Final = (
     click.option("--tier", type=Choice(list(TIERS)), help="The LlamaParse tier."),
