@@ -9,6 +9,7 @@ from decimal import Decimal
 from typing import Final
 
 from domain.errors import NO_CREDITS, RequestRejected
+from domain.job.failure_advice import RETRY_LATER
 from domain.job.waiting import ACCOUNT
 from domain.money.amounts import (
     Millicredits,
@@ -26,7 +27,7 @@ from models.money.budgets import Balance
 from models.money.ledger import Refusal
 from models.tables import Job
 
-REJECTED_BY_POLICY: Final = "The job was rejected because PARSEGATE_ON_BUDGET_EXHAUSTED is 'reject'. Retry it later."
+REJECTED_BY_POLICY: Final = f"The job was rejected because PARSEGATE_ON_BUDGET_EXHAUSTED is 'reject'. {RETRY_LATER}"
 
 
 @dataclass(frozen=True)

@@ -1,6 +1,5 @@
 """A job's message gives only advice that can still be followed."""
 
-
 from domain.job.non_documents import MISNAMED_KEY_NOT_UPLOADED
 from domain.result.encoding_advice import GUESS_ADVICE
 from models.tables import Job
