@@ -131,6 +131,8 @@ class VersionedFile(Base):
     """The internal id of the document whose id is the name alone, whether or not it exists."""
     deleted_through = BigIntegerField(null=True)
     """The highest version that came with `delete`."""
+    first_tagged = BigIntegerField(null=True)
+    """The lowest version whose message had the tag `local-only`, even if that message got no job."""
 
 
 class ReplacedSubmission(Base):

@@ -4,13 +4,13 @@ Each change is a transaction of its own. One that cancelled several jobs would h
 next job, and could deadlock. Every change can be repeated, so a follow-up finishes what a killed worker began.
 """
 
-from collections.abc import Sequence
 from uuid import UUID
 
 from actors.context import Context, log
 from actors.transitions import apply
 from domain.job.follow_ups import FollowUpKind
 from domain.job.local_only import has_local_only_tag
+from domain.job.rows import JobRow
 from domain.job.states import FINAL, UNSENT
 from domain.job.versions import Successor, Version, find_removals, name_in
 from models.jobs import follow_ups, records
@@ -33,27 +33,43 @@ def review_file(context: Context, file_id: UUID | None) -> None:
     file = files.find_file(file_id)
     if file is None:
         return  # Its tenant was deleted.
-    files.adopt_unversioned(file)
     versions = files.list_versions(file)
-    _pass_on_tag(context, file, versions)
     for version in versions:
+        _tag_if_bound(context, file, version.number, version.latest)
         if version.latest.state in UNSENT:
-            cancel_if_obsolete(context, get_snapshot(version.latest.job_id))
+            _cancel_if_obsolete(context, file, version.number, get_snapshot(version.latest.job_id))
     for version, successor in find_removals(versions, file.deleted_through):
         _delete(context, version, successor)
 
 
-def cancel_if_obsolete(context: Context, snapshot: Snapshot) -> bool:
-    """Cancel an unsent job, and return True, if its document is an obsolete version. Others take no query."""
-    document = snapshot.job.document
-    number = document.file_version
-    file = None if number is None else files.find_file(document.versioned_file_id)
+def review_before_sending(context: Context, snapshot: Snapshot) -> bool:
+    """Cancel or tag a version that is about to be sent, if a review is yet to do so. Return True if it must stop.
+
+    An ordinary document takes no query.
+    """
+    job = snapshot.job
+    number = job.document.file_version
+    file = None if number is None else files.find_file(job.document.versioned_file_id)
     if number is None or file is None:
         return False
+    if _cancel_if_obsolete(context, file, number, snapshot):
+        return True
+    return _tag_if_bound(context, file, number, job)  # The tag makes the job due again.
+
+
+def _cancel_if_obsolete(context: Context, file: VersionedFile, number: int, snapshot: Snapshot) -> bool:
     successor = files.find_successor(file, number)
     if successor is None:
         return False
-    apply(context, snapshot, successor.cancellation(name_in(document.given_id, number)))
+    apply(context, snapshot, successor.cancellation(name_in(snapshot.job.document.given_id, number)))
+    return True
+
+
+def _tag_if_bound(context: Context, file: VersionedFile, number: int, job: JobRow) -> bool:
+    """Tag a version that was accepted before a lower one came with the tag, or got it."""
+    if has_local_only_tag(job.tags) or not files.is_bound_to_local(file, number):
+        return False
+    records.request_local_only(job.document_id, files.SUBMITTER, context.clock())
     return True
 
 
@@ -73,13 +89,3 @@ def _delete(context: Context, version: Version, successor: Successor) -> None:
     )
     context.enqueue("erase_document", document_id=job.document_id)
     log.info("version deleted", document_id=str(job.document_id), why=successor.why)
-
-
-def _pass_on_tag(context: Context, file: VersionedFile, versions: Sequence[Version]) -> None:
-    """Tag the versions that were accepted before a lower one came with the tag, or got it."""
-    first = files.first_local_only(file)
-    if first is None:
-        return
-    for version in versions:
-        if version.number > first and not has_local_only_tag(version.latest.tags):
-            records.request_local_only(version.latest.document_id, files.SUBMITTER, context.clock())

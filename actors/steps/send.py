@@ -24,7 +24,7 @@ from actors.recovery.salvage import salvage_paid_result
 from actors.recovery.search import MAX_CREATE_CALL_S
 from actors.results.parse_locally import parse_locally
 from actors.results.provider_cache import would_return_retired_pages
-from actors.steps.file_versions import cancel_if_obsolete
+from actors.steps.file_versions import review_before_sending
 from actors.transitions import apply, continue_with
 from domain.clock import boot_seconds
 from domain.errors import (
@@ -153,7 +153,7 @@ def _prepare_to_send(context: Context, snapshot: Snapshot) -> tuple[Attempt, Pro
     attempt = snapshot.attempt
     if snapshot.job.state != JobState.RESERVED or attempt is None or attempt.state != AttemptState.OPEN:
         return None
-    if cancel_if_obsolete(context, snapshot):
+    if review_before_sending(context, snapshot):
         return None
     if (switch := context.flags().local_switch) is not None and switch.stops(snapshot.job):
         apply(context, snapshot, switch.cancellation())

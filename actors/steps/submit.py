@@ -43,7 +43,7 @@ from models.storage.sources import allowed_paths, is_remote, read_source
 from models.storage.store import CHUNK_BYTES, staged_path
 from models.storage.usage import check_not_full, enforce_quota, has_room
 from models.tables import Document, Job
-from models.versions.files import SUBMITTER
+from models.versions.files import SUBMITTER, lock_and_adopt
 from models.versions.messages import ObsoleteVersion, accept_deletion, accept_message
 from parsegate.egress.source_downloads import DEADLINE_S
 
@@ -247,9 +247,11 @@ def _store(context: Context, snapshot: Snapshot, staged: str, content: records.S
 
     with placing(context.store, job.document_id, {staged: path}, is_wanted), transaction():
         # Lock the document before the job, in the same order as deletion.
-        document = records.lock_document(job.document_id)
+        document = lock_and_adopt(job.document_id)
         if document.raw_sha256 is not None or document.deleted_at is not None:
             return get_snapshot(job.job_id)
+        if document.file_version != job.document.file_version:
+            snapshot = get_snapshot(job.job_id)
         outcome = apply(
             context, snapshot, events.FileStored(sha256=content.sha256, size=content.size, charset=content.charset)
         )

@@ -16,6 +16,7 @@ from uuid import UUID
 from domain.job.duplicates import name_facts, work_options
 from domain.job.states import FINAL, AttemptState, JobState
 from domain.job.submission import Submission, extension, pending_path
+from domain.wire.submit_message import SubmitMessage
 from models.db.database import reading
 from models.db.rows import refresh_row
 from models.tables import Attempt, Document, Job, ReplacedSubmission
@@ -36,6 +37,8 @@ def why_not_correctable(last: Job, submission: Submission) -> str | None:
         return "Use another document_id."
     if last.document.user_id != submission.user_uuid:
         return "It belongs to another user_id. Send that one, or use another document_id."
+    if last.document.file_version is not None and not isinstance(submission, SubmitMessage):
+        return "It is a version of a file, which only a message can correct. Use another document_id."
     with reading():
         has_result = Job.select().where(Job.document == last.document_id, Job.state == JobState.COMPLETED).exists()
     if has_result:

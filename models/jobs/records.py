@@ -368,13 +368,14 @@ def lock_document(document_id: UUID) -> Document:
     return document
 
 
-def _lock_document(document_id: Any) -> Any:
+def locking_query(document_id: Any) -> Any:
+    """The query of `lock_document`."""
     query = Document.select().where(Document.document_id == document_id)
     # Not FOR UPDATE: a transaction that holds one of its jobs checks the foreign key, and would deadlock with this one.
     return query.for_update("FOR NO KEY UPDATE") if is_postgres() else query  # type: ignore[arg-type]
 
 
-_LOCKED_DOCUMENT: Final[Prepared[Document]] = Prepared(_lock_document, Document.document_id)
+_LOCKED_DOCUMENT: Final[Prepared[Document]] = Prepared(locking_query, Document.document_id)
 
 
 def message_columns(message: str | None, code: str | None = None) -> dict[str, str | None]:

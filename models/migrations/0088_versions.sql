@@ -5,9 +5,11 @@ CREATE TABLE versioned_file (
     user_id {uuid} NOT NULL,
     name_sha256 TEXT NOT NULL,
     unversioned_id {uuid} NOT NULL,
-    deleted_through BIGINT
+    deleted_through BIGINT,
+    first_tagged BIGINT
 );
 CREATE INDEX versioned_file_by_name ON versioned_file (name_sha256);
+CREATE INDEX versioned_file_by_document ON versioned_file (unversioned_id);
 CREATE INDEX versioned_file_by_tenant ON versioned_file (tenant, file_id);
 
 ALTER TABLE document ADD COLUMN versioned_file_id {uuid};

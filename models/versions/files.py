@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from hashlib import sha256
 from itertools import groupby
-from typing import Any, Final
+from typing import Any, Final, cast
 from uuid import UUID
 
 from peewee import JOIN, fn
@@ -15,11 +15,11 @@ from peewee import JOIN, fn
 from domain.ids import CallerId, internal_id
 from domain.job.follow_ups import FollowUpKind
 from domain.job.versions import MAX_VERSION, UNVERSIONED, Successor, Version, successor_of
-from models.db.compiled_queries import create_once
+from models.db.compiled_queries import Prepared, create_once
 from models.db.database import is_postgres, reading, transaction
 from models.jobs import follow_ups
 from models.jobs.local_only import is_local_only
-from models.jobs.records import get_job
+from models.jobs.records import find_document, get_job, locking_query
 from models.jobs.snapshot import locked
 from models.tables import Document, Erasure, History, Job, VersionedFile
 
@@ -44,11 +44,24 @@ def find_file(file_id: UUID | None) -> VersionedFile | None:
     return found
 
 
-def open_file(tenant: str, name: CallerId, user_id: UUID) -> VersionedFile:
-    """Return the file with this name. A new one belongs to `user_id`."""
+def open_file(tenant: str, name: CallerId, user_id: UUID) -> VersionedFile | None:
+    """Return a user's file with this name, or None if the file or its version 0 is another user's."""
     file_id = file_id_of(tenant, name)
-    if (known := find_file(file_id)) is not None:
-        return known
+    file = find_file(file_id)
+    if file is None:
+        earlier = find_document(internal_id(tenant, name))
+        if earlier is not None and _reserves_name(earlier, tenant) and earlier.user_id != user_id:
+            return None
+        file = _create_file(file_id, tenant, name, user_id)
+    return file if file.user_id == user_id else None
+
+
+def _reserves_name(document: Document, tenant: str) -> bool:
+    return document.deleted_at is None and may_become_version(document, tenant, document.user_id)
+
+
+def _create_file(file_id: UUID, tenant: str, name: CallerId, user_id: UUID) -> VersionedFile:
+    """Return the new file, or the one that another worker has just created."""
     with transaction():
         create_once(
             VersionedFile,
@@ -76,9 +89,9 @@ def is_name_in_use_elsewhere(name: CallerId, tenant: str) -> bool:
         return bool(_unannounced(Document.versioned_file_id.in_(files)).exists())
 
 
-def add_version(file: VersionedFile, document_id: UUID, number: int) -> None:
+def add_version(file_id: UUID, document_id: UUID, number: int) -> None:
     """Make a document a version of the file, unless it is one of any file already."""
-    Document.update(versioned_file_id=file.file_id, file_version=number).where(
+    Document.update(versioned_file_id=file_id, file_version=number).where(
         Document.document_id == document_id, Document.versioned_file_id.is_null()
     ).execute()
 
@@ -100,12 +113,39 @@ def may_become_version(document: Document, tenant: str, user_id: UUID) -> bool:
 
 
 def adopt_unversioned(file: VersionedFile) -> None:
-    """Count the document whose id is the file's name as its version 0."""
-    with reading():
-        document = Document.get_or_none(Document.document_id == file.unversioned_id)
+    """Count the document whose id is the locked file's name as its version 0."""
+    document = find_document(file.unversioned_id)
     if document is not None and may_become_version(document, file.tenant, file.user_id):
-        with transaction():
-            add_version(file, document.document_id, UNVERSIONED)
+        add_version(file.file_id, document.document_id, UNVERSIONED)
+
+
+def lock_and_adopt(document_id: UUID) -> Document:
+    """Like `records.lock_document`, but a document that came after the versions of its name becomes their version 0.
+
+    Any other document takes no further statement for that.
+    """
+    [document] = _LOCKED_WITH_FILE.rows(document_id)
+    if document.named_file_id is not None and may_become_version(document, document.tenant, document.user_id):
+        add_version(document.named_file_id, document_id, UNVERSIONED)
+        document.file_version = UNVERSIONED
+    return cast(Document, document)
+
+
+def _lock_with_file(document_id: Any) -> Any:
+    is_own = (VersionedFile.tenant == Document.tenant) & (VersionedFile.user_id == Document.user_id)
+    is_named = VersionedFile.unversioned_id == Document.document_id
+    file_id: Any = VersionedFile.select(VersionedFile.file_id).where(is_named, is_own)
+    return locking_query(document_id).select_extend(file_id.alias("named_file_id"))
+
+
+_LOCKED_WITH_FILE: Final[Prepared[Any]] = Prepared(_lock_with_file, Document.document_id)
+
+
+def record_tag(file: VersionedFile, number: int) -> None:
+    """Record that a version's message had the tag `local-only`."""
+    is_lowest = VersionedFile.first_tagged.is_null() | (VersionedFile.first_tagged > number)
+    with transaction():
+        VersionedFile.update(first_tagged=number).where(VersionedFile.file_id == file.file_id, is_lowest).execute()
 
 
 def record_deletion(file_id: UUID, through: int, now: datetime) -> None:
@@ -159,12 +199,13 @@ def find_successor(file: VersionedFile, number: int) -> Successor | None:
     return successor_of(number, highest=highest, deleted_through=file.deleted_through)
 
 
-def first_local_only(file: VersionedFile) -> int | None:
-    """The lowest version that has the tag `local-only`. A deleted one counts, because it keeps its tags."""
-    query = Job.select(fn.MIN(Document.file_version)).join(Document).where(_is_version(file), is_local_only())
+def is_bound_to_local(file: VersionedFile, number: int) -> bool:
+    """Whether a lower version came with the tag `local-only`, or got it later. A deleted one keeps its tags."""
+    if file.first_tagged is not None and file.first_tagged < number:
+        return True
+    query = Job.select().join(Document).where(_is_version(file), Document.file_version < number, is_local_only())
     with reading():
-        number: int | None = query.scalar()
-    return number
+        return bool(query.exists())
 
 
 def list_versions(file: VersionedFile) -> Sequence[Version]:

@@ -5,6 +5,7 @@ from functools import partial
 from uuid import UUID
 
 from domain.errors import RequestConflict
+from domain.job.local_only import has_local_only_tag
 from domain.job.submission import Submission
 from domain.wire.submit_message import SubmitMessage
 from models.db.database import transaction
@@ -64,8 +65,8 @@ def accept_message(
                 raise
             raise ObsoleteVersion(successor.explain(message.version_of)) from None
         job = accepted.job
-        files.add_version(file, job.document_id, message.version)
-        if _is_bound_to_local(file, message.version):
+        files.add_version(file.file_id, job.document_id, message.version)
+        if files.is_bound_to_local(file, message.version):
             records.lock_document(job.document_id)
             protect_document(job, initiator=initiator, now=now)
         if successor is not None and accepted.created:
@@ -85,12 +86,15 @@ def accept_deletion(message: SubmitMessage, now: datetime) -> VersionedFile:
 
 def _open_own_file(message: SubmitMessage, now: datetime) -> VersionedFile:
     assert message.version_of is not None
+    assert message.version is not None
     check_not_being_deleted(message.tenant)
     file = files.open_file(message.tenant, message.version_of, message.user_uuid)
-    if file.user_id != message.user_uuid:
+    if file is None:
         raise RequestConflict(
             f"The name {message.version_of} belongs to another user_id. Send that one, or use another version_of."
         )
+    if has_local_only_tag(message.tags):
+        files.record_tag(file, message.version)
     # A block's request looks for the file after its own commit, so in a race one of the two finds the other.
     named = message.model_copy(update={"document_id": message.version_of})
     if is_blocked(named) or is_blocked_by_user(named):
@@ -106,8 +110,3 @@ def _check_id_is_free(message: SubmitMessage, file: VersionedFile) -> None:
         raise RequestConflict(
             f"Document {message.document_id} exists, and is no version of {message.version_of}. Send a higher version."
         )
-
-
-def _is_bound_to_local(file: VersionedFile, number: int) -> bool:
-    first = files.first_local_only(file)
-    return first is not None and first < number

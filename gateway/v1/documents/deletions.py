@@ -123,7 +123,7 @@ class Deletions(Resource):
                 f"{_not_found(named)} Another tenant has this id, so nothing was deleted or blocked. "
                 "Name the tenant that you mean, even if it is your own."
             )
-        if not targets:
+        if not jobs and not targets.documents:
             check_exists(named.tenant)
             if request.block_unseen:
                 self._block(named, bearer)
@@ -176,6 +176,5 @@ def _open_file_of(jobs: Sequence[Job]) -> VersionedFile | None:
     """Start a file for the document that would count as its version 0, because a save of it may be queued."""
     for document in (job.document for job in jobs):
         if files.may_become_version(document, document.tenant, document.user_id):
-            file = files.open_file(document.tenant, document.given_id, document.user_id)
-            return file if file.user_id == document.user_id else None
+            return files.open_file(document.tenant, document.given_id, document.user_id)
     return None

@@ -112,3 +112,10 @@ def test_deleted_tenant_leaves_no_name_behind(uploads, site):
     assert (VersionedFile.select().count(), traces_in_database(site.database_url, "zebra")) == (0, [])
     uploads.parse(3, "c", user_id="bob", **owner)
     assert (uploads.stored(), uploads.purchases()) == (["zebra@3"], 1)
+
+
+def test_block_of_a_name_that_has_only_a_deletion_refuses_an_upload_too(uploads, site):
+    uploads.delete(1)
+    assert delete(site, "report", block_unseen=True).json()["outcome"] == "blocked"
+    files = {"file": ("letter.txt", b"A word.")}
+    assert site.http.post("/v1/documents", files=files, data={"document_id": "report"}).status_code == 409

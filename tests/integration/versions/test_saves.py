@@ -134,11 +134,21 @@ def test_tag_of_a_late_version_stops_the_upload_of_a_higher_one(uploads):
 
 def test_tag_that_is_added_later_binds_the_next_version_and_no_other_file(uploads):
     uploads.parse(1, "a")
+    uploads.save(2, "b")
     records.request_local_only(uploads.job("report@1").document_id, "test", uploads.world.now())
-    uploads.parse(2, "b")
-    assert uploads.purchases() == 1
+    uploads.finish()
+    assert (uploads.stored(), uploads.world.stats()["uploads"]) == (["report@2"], 1)
     uploads.parse(2, "c", tenant="acme")
     assert uploads.purchases() == 2
+
+
+@pytest.mark.parametrize("is_deletion", [True, False])
+def test_tag_binds_although_its_message_gets_no_job(uploads, is_deletion):
+    uploads.parse(1, "a")
+    uploads.parse(2, "b")
+    uploads.delete(2, tags=["local-only"]) if is_deletion else uploads.save(1, "a", tags=["local-only"])
+    uploads.parse(3, "c")
+    assert (uploads.stored(), uploads.world.stats()["uploads"]) == (["report@3"], 2)
 
 
 @pytest.mark.parametrize("is_higher_parsed", [True, False])
@@ -247,10 +257,33 @@ def test_message_deletes_neither_an_upload_nor_another_users_document(uploads, s
     uploads.send(document_id="memo", source=uploads.source("a"), user_id="ann")
     with pytest.raises(RequestConflict):
         uploads.save(1, "a")
-    for name in ("report", "memo"):
-        uploads.delete(MAX_VERSION, name=name)
+    uploads.delete(MAX_VERSION)
+    with pytest.raises(RequestConflict):
+        uploads.delete(MAX_VERSION, name="memo")
     uploads.step()
     assert uploads.announced() == []
+    uploads.delete(1, name="memo", user_id="ann")
+    assert uploads.stored() == []
+
+
+def test_failed_version_takes_no_upload_that_a_message_could_then_delete(uploads, site):
+    uploads.send(version_of="report", version=1, source=(uploads.world.folder / "missing.pdf").as_uri())
+    files = {"file": ("letter.txt", b"A word.")}
+    assert site.http.post("/v1/documents", files=files, data={"document_id": "report@1"}).status_code == 409
+
+
+@pytest.mark.parametrize(("is_deleted", "stored"), [(False, ["report@1"]), (True, [])])
+def test_version_zero_that_arrives_last_is_not_bought(uploads, is_deleted, stored):
+    uploads.parse(1, "a")
+    if is_deleted:
+        uploads.delete(2)
+    uploads.send(document_id="report", source=uploads.source("b"))
+    uploads.send(document_id="report", source=uploads.source("b"), tenant="acme")
+    uploads.finish()
+    assert (uploads.stored(), uploads.purchases()) == (["report", *stored], 2)
+    assert [(data["tenant"], data["document_id"]) for data in uploads.events("document.failed")] == [
+        ("default", "report")
+    ]
 
 
 def test_expired_version_is_announced_when_it_is_replaced(uploads):
