@@ -51,7 +51,7 @@ def test_adlfs_is_new_enough_to_rewrite_the_mark_without_deleting_it():
 
 def test_every_dependency_has_a_lower_bound():
     operators = {name: {part.operator for part in one.specifier} for name, one in (REQUIRED | OPTIONAL).items()}
-    assert [name for name in operators if ">=" not in operators[name]] == []
+    assert [name for name in operators if not operators[name] & {">=", "=="}] == []
 
 
 def test_private_apis_are_limited_to_the_tested_minor_release():
