@@ -13,6 +13,7 @@ import httpx
 import structlog
 
 from actors.backlog import Backlog
+from actors.long_poll_threads import LongPollThreads
 from domain.backoff import backoff_s
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
@@ -62,6 +63,7 @@ class Context:
         parsers: the child processes that parse locally and count pages.
         bulkheads: concurrency limits for uploads, and for calls to user-supplied URLs.
         download_threads: download the linked files of results.
+        long_polls: hold requests that the provider answers when a job ends. By default there are none.
         backlog: the scheduler's messages that may still be queued.
         endpoints: the provider's circuit breakers, cached for half a second.
         background_jobs: the ids of the jobs that must not keep their tenant's others from the local parser.
@@ -84,6 +86,7 @@ class Context:
     parsers: ParserPool = field(default_factory=lambda: ParserPool(max_children=MAX_PERMITS))
     bulkheads: Bulkheads = field(default_factory=Bulkheads)
     download_threads: SharedThreads = field(default_factory=SharedThreads)
+    long_polls: LongPollThreads = field(default_factory=LongPollThreads)
     parser_bulkhead: ParserBulkhead = field(default_factory=ParserBulkhead)
     counter_bulkhead: ParserBulkhead = field(default_factory=ParserBulkhead)
     background_jobs: Container[str] = ()

@@ -1,4 +1,4 @@
-"""Permits for the provider calls of one message. Every request except a cancellation goes through `limited_call`."""
+"""Permits for the provider calls of one message. All but cancellations and long polls use `limited_call`."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -21,12 +21,14 @@ from actors.broker import WORKER_CONNECTION, EmbeddedBroker, RabbitBroker
 from actors.context import Context, log
 from actors.data_set import ProviderOfOpenData
 from actors.joining import joining_shared_data
+from actors.long_poll_threads import LongPollThreads
 from actors.missing_key import check_has_workers_key
 from actors.permits import limited_call
 from actors.recovery.dead_letters import report_dead_letter
 from actors.roles import Role
 from domain.config.servers import display_address
 from domain.errors import ParsegateError, RequestRejected, StoreUnavailable
+from domain.job.long_polling import MAX_LONG_POLLS
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode, Settings, check_safeguards, check_server_settings, read_settings
 from domain.telemetry.logs import configure_logs
@@ -92,6 +94,7 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker, gua
         instance=instance,
         limiter=limiter,
         random=Random(),  # noqa: S311 - only for jitter
+        long_polls=LongPollThreads(MAX_LONG_POLLS),
         backlog=Backlog(broker.unattended_messages),
     )
     upgrade_old_work_keys(context)
@@ -167,11 +170,13 @@ def store_configured_mode(context: Context) -> None:
 
 def close_context(context: Context) -> None:
     """Close the context's HTTP clients, threads and parser processes."""
+    context.long_polls.close()
     context.download_threads.close()
     context.http.close()
     context.parsers.close()
     if context.provider is not None:
         context.provider.close()
+    context.long_polls.join()
 
 
 def check_storage(context: Context) -> None:

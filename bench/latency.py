@@ -29,6 +29,7 @@ PAUSE_S: Final = 0.1
 LIMIT_S: Final = 60.0
 TARGET_MEAN_MS: Final = 2000
 TARGET_SLOWEST_MS: Final = 6000
+TARGET_BEHIND_SDK_MS: Final = 300
 
 
 def ended_at(simulator: RunningSimulator, is_it: Callable[[Job], bool]) -> float:
@@ -138,6 +139,8 @@ def table(
     ]
     ours = [delays for label, delays in without_webhooks.items() if label.startswith(polled.PARSEGATE)]
     worst_mean, slowest = max(map(mean, ours)), max(map(max, ours))
+    ours_of_five = without_webhooks[f"{polled.PARSEGATE}, {polled.FIVE_AT_A_TIME}"]
+    behind_ms = mean(ours_of_five) - mean(without_webhooks[f"{polled.SDK}, {polled.FIVE_AT_A_TIME}"])
     summary = {label: {"mean_ms": mean(each), "slowest_ms": max(each)} for label, each in without_webhooks.items()}
     return Table(
         name="latency",
@@ -147,5 +150,6 @@ def table(
         targets=[
             (f"without webhooks, within 2 s on average: {worst_mean:,.0f} ms", worst_mean <= TARGET_MEAN_MS),
             (f"and within 6 s at most: {slowest:,.0f} ms", slowest <= TARGET_SLOWEST_MS),
+            (f"five jobs, within 0.3 s of the SDK: {behind_ms:+,.0f} ms", behind_ms <= TARGET_BEHIND_SDK_MS),
         ],
     )

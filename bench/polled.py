@@ -1,7 +1,6 @@
-"""The rows of the latency benchmark without webhooks: `parsegate up` and the SDK, each with a hundred jobs.
+"""The rows of the latency benchmark without webhooks: `parsegate up` and the SDK, with five jobs or a hundred.
 
 Each duration of a job has its own simulator and server, so that the rows can run at the same time.
-The simulator has no long poll, so the SDK falls back to polling.
 """
 
 import asyncio
@@ -19,6 +18,7 @@ from uuid import uuid4
 import httpx
 from llama_cloud import AsyncLlamaCloud
 
+from domain.job.long_polling import MAX_LONG_POLLS
 from domain.job.polling import FEW_JOBS
 from domain.settings import SIMULATOR_KEY
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
@@ -26,6 +26,10 @@ from llamaparse.simulator.provider import jobs as simulated_jobs
 from tests.support.system.processes import Program
 
 PARSEGATE, SDK = "Parsegate without webhooks", "SDK"
+FIVE_AT_A_TIME: Final = f"{MAX_LONG_POLLS} at a time"
+BATCHES: Final = 4
+"""Of five jobs each, which all get a long poll."""
+BATCH_JOB_S: Final = 3
 STARTS_S: Final = {3: 110.0, 30: 40.0, 180: 0.0}
 """When each row begins, by the duration of its jobs: no row sends its documents while another one does, or finishes."""
 QUICK_STARTS_S: Final = {3: 0.0}
@@ -109,10 +113,21 @@ def compare(folder: Path, count: int, job_s: int, start_s: float) -> dict[str, l
         return {f"{PARSEGATE}, jobs of {job_s} s": ours, f"{SDK}, jobs of {job_s} s": theirs.result()}
 
 
+def compare_five(folder: Path, batches: int) -> dict[str, list[float]]:
+    """Each client in turn, with five jobs at a time."""
+    ours, theirs = list[float](), list[float]()
+    with serve(SimulatorSettings(latency_s=BATCH_JOB_S)) as simulator, serving(folder, simulator) as http:
+        for _ in range(batches):
+            ours += by_parsegate(http, simulator, MAX_LONG_POLLS, BATCH_JOB_S)
+            theirs += by_sdk(simulator, MAX_LONG_POLLS, SUBMIT_PAUSE_S)
+    return {f"{PARSEGATE}, {FIVE_AT_A_TIME}": ours, f"{SDK}, {FIVE_AT_A_TIME}": theirs}
+
+
 def measure(folder: Path, *, is_full: bool) -> Mapping[str, Sequence[float]]:
     """The delays of each row, in milliseconds."""
     count, starts_s = (FEW_JOBS, STARTS_S) if is_full else (QUICK_JOBS, QUICK_STARTS_S)
     with mock.patch.object(simulated_jobs, "LATENCY_SPREAD", SPREAD), ThreadPoolExecutor() as pool:
+        rows = list(compare_five(folder / "five", BATCHES if is_full else 1).items())
         running = [pool.submit(compare, folder / f"{job_s} s", count, job_s, at) for job_s, at in starts_s.items()]
-        rows = [row for future in running for row in future.result().items()]
+        rows += [row for future in running for row in future.result().items()]
     return {label: [round(delay_s * 1000) for delay_s in delays] for label, delays in rows}

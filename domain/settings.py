@@ -305,8 +305,8 @@ class Settings(BaseModel):
     may be sent and billed again. Values below a few minutes are for tests.
     """
     poll_after_seconds: Seconds = _setting("PARSEGATE_POLL_AFTER_SECONDS", default=60)
-    """How long to wait for a webhook before polling the job. Without `PARSEGATE_PUBLIC_URL`, polling always starts
-    within a few seconds.
+    """How long to wait for a webhook before polling the job. It has no effect without
+    `PARSEGATE_PUBLIC_URL`.
     """
     stuck_after_seconds: Seconds = _setting("PARSEGATE_STUCK_AFTER_SECONDS", default=7200)
     """How long a job may make no progress at the provider before it is cancelled and sent once more. For a pending job

@@ -32,7 +32,18 @@ from domain.result.artifacts import has_links
 from llamaparse.adapter_result import LlamaParseResult
 from llamaparse.client import LlamaParseClient, follow_pages
 from llamaparse.expansions import COST, Expansions, ResultRequest
-from llamaparse.provider import Forbidden, Gate, JobRequest, JobStatus, Missing, ProviderJob, Tags, Unsearchable, Upload
+from llamaparse.provider import (
+    Forbidden,
+    Gate,
+    JobRequest,
+    JobStatus,
+    Missing,
+    ProviderJob,
+    Tags,
+    Unsearchable,
+    Upload,
+    WaitAnswer,
+)
 from llamaparse.result_body import FullResult
 from llamaparse.schemas import Job, JobPage, ParseRequest, ParseResult, WebhookConfiguration
 from parsegate.egress.address_guard import AddressGuard
@@ -92,6 +103,10 @@ class LlamaParseProvider:
     def get(self, job_id: str, *, with_cost: bool = False) -> ProviderJob:
         with self._request():
             return _job_in(self.client.get_job(job_id, sorted(COST) if with_cost else ()))
+
+    def wait_for_end(self, job_id: str, hold_s: float) -> WaitAnswer:
+        result, outcome = self.client.get_completion(job_id, hold_s)
+        return WaitAnswer(_job_in(result), was_skipped=outcome == "skipped")
 
     def fetch_result(self, job_id: str, tier: str, options: Mapping[str, Any]) -> LlamaParseResult:
         request = ResultRequest(job_id, tier, to_provider_options(options))

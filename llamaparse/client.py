@@ -199,6 +199,18 @@ class LlamaParseClient:
         _check_id(result.job.id, job_id, response)
         return result
 
+    def get_completion(self, job_id: str, hold_s: float) -> tuple[ParseResult, str | None]:
+        """Fetch a job once it has ended, or after `hold_s` seconds, which must be below the read timeout.
+
+        Returns:
+            The job, and why the provider answered: ``met``, ``timeout``, ``skipped``, or None if it does not say.
+        """
+        path = f"{PARSE}/{_path_segment(job_id, 'job')}/completion"
+        response = self._request("GET", path, params={"timeout_seconds": f"{hold_s:g}"})
+        result = response.parse(ParseResult, raw=response.data, server_date=response.raw.server_date)
+        _check_id(result.job.id, job_id, response)
+        return result, response.raw.headers.get("X-Wait-Outcome")
+
     def get_result(self, job_id: str, expand: Sequence[str]) -> FullResult:
         """Like `get_job`, for storing a result: its parts are kept as the JSON text that the provider sent."""
         call = self._result_call(job_id, expand, FULL_RESULT_FACTOR * self._max_result_bytes)

@@ -158,6 +158,14 @@ class Download:
     is_resumed: bool = False
 
 
+@dataclass(frozen=True)
+class WaitAnswer:
+    """The answer to a long poll. With `was_skipped`, the provider says that it did not wait."""
+
+    job: ProviderJob
+    was_skipped: bool
+
+
 class ProviderResult(Protocol):
     """A job with its cost and, if it is completed, everything that the provider made for it."""
 
@@ -225,6 +233,12 @@ class Provider(Protocol):
 
     def get(self, job_id: str, *, with_cost: bool = False) -> ProviderJob:
         """Fetch a job without its result."""
+
+    def wait_for_end(self, job_id: str, hold_s: float) -> WaitAnswer:
+        """Like `get`, but answered once the job has ended or `hold_s` seconds have passed. `close` interrupts it.
+
+        It does not pass the `Gate`, for which it would be a slow call. The caller must count it as a read.
+        """
 
     def fetch_result(self, job_id: str, tier: str, options: Mapping[str, Any]) -> ProviderResult:
         """Fetch a job with its result. `tier` and `options` are those that it was created with."""

@@ -16,6 +16,7 @@ from actors.admission.reservations import begin_submission, follow_duplicate, pl
 from actors.context import Context, log
 from actors.permits import take_permit
 from actors.recovery.in_doubt import bind_provider_job, mark_in_doubt
+from actors.recovery.long_poll import long_poll_after
 from actors.recovery.orphans import handle_orphan
 from actors.recovery.ownership import Origin, classify_created
 from actors.recovery.quota import handle_exhausted_credits, record_acceptance, record_exhaustion
@@ -45,7 +46,6 @@ from domain.job.coverage import needed_pages, requested_pages_of, wanted_pages
 from domain.job.engines import Engine
 from domain.job.page_sets import PageSet
 from domain.job.plan import Plan
-from domain.job.polling import first_poll_at
 from domain.job.provider_request import options_for_range, range_of
 from domain.job.sharing import abandoned_since
 from domain.job.states import AttemptState, JobState, Provenance
@@ -345,14 +345,16 @@ def _record_created(
     """Bind an attempt to the provider job that its create call returned."""
     is_tagged = provider_job.tags.match(context.instance, attempt.attempt_id)
     if is_tagged and attempts.creator_of(provider_job.id, besides=attempt) is None:
-        created = events.Created(
-            attempt_id=attempt.attempt_id,
-            provider_job_id=provider_job.id,
-            project_id=provider_job.project_id,
-            is_finished=provider_job.status.is_final,
-            poll_at=first_poll_at(context.settings, context.clock(), attempt, context.max_poll_delay_s),
-        )
-        if apply(context, snapshot, created):
+        with long_poll_after(context, attempt, provider_job) as poll_at:
+            created = events.Created(
+                attempt_id=attempt.attempt_id,
+                provider_job_id=provider_job.id,
+                project_id=provider_job.project_id,
+                is_finished=provider_job.status.is_final,
+                poll_at=poll_at,
+            )
+            outcome = apply(context, snapshot, created)
+        if outcome:
             return
     _record_unexpected(context, snapshot, attempt, request, provider_job)
 

@@ -48,14 +48,14 @@ def poll_delay_s(settings: Settings, attempt: AttemptRow, tries: int) -> float:
 
 def next_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, tries: int) -> datetime:
     """When to poll next: after `poll_delay_s`, or at the attempt's deadline if that comes first."""
-    return _by_deadline(settings, now, attempt, now + timedelta(seconds=poll_delay_s(settings, attempt, tries)))
+    return by_deadline(settings, now, attempt, now + timedelta(seconds=poll_delay_s(settings, attempt, tries)))
 
 
 def aligned_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, delay_s: float) -> datetime:
     """Like `next_poll_at`, but rounded down, so that jobs are due together and one listing answers for them."""
     step_s = SMALL_FOLDER_DELAY_S if delay_s == SMALL_FOLDER_DELAY_S else MIN_DELAY_S
     poll_at = datetime.fromtimestamp((now.timestamp() + delay_s) // step_s * step_s, UTC)
-    return _by_deadline(settings, now, attempt, poll_at)
+    return by_deadline(settings, now, attempt, poll_at)
 
 
 def uses_scarce_polls(settings: Settings) -> bool:
@@ -76,7 +76,7 @@ def scarce_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, max_d
         by_age_s = max(2 * MIN_SCARCE_INTERVAL_S, age_s * SCARCE_INTERVAL_PER_AGE)
     interval_s = min(2.0 ** int(log2(by_age_s)), max_delay_s, MAX_SCARCE_INTERVAL_S)
     poll_at = datetime.fromtimestamp(ceil((now.timestamp() + MIN_GAP_S) / interval_s) * interval_s, UTC)
-    return _by_deadline(settings, now, attempt, poll_at)
+    return by_deadline(settings, now, attempt, poll_at)
 
 
 def first_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, max_delay_s: Callable[[], float]) -> datetime:
@@ -90,7 +90,8 @@ def first_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, max_de
     return aligned_poll_at(settings, now, attempt, MIN_DELAY_S)
 
 
-def _by_deadline(settings: Settings, now: datetime, attempt: AttemptRow, poll_at: datetime) -> datetime:
+def by_deadline(settings: Settings, now: datetime, attempt: AttemptRow, poll_at: datetime) -> datetime:
+    """`poll_at`, or the attempt's deadline if that is still ahead and comes first."""
     stuck_at = deadline_of(settings, attempt)
     return min(poll_at, stuck_at) if stuck_at is not None and stuck_at > now else poll_at
 

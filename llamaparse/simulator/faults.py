@@ -29,6 +29,9 @@ FAULTS: Final[Mapping[str, str]] = frozendict(
         "fast-no-markdown": "get: 400 for Markdown of a `fast` job, whatever its version",
         "strict-expand": "get: 400 for an expansion whose output the job did not request",
         "short-result-keys": "the job's `result_content_metadata` has the keys `md`, `fullText` and `json`",
+        # waiting for a job
+        "long-poll-missing": "long poll: 404, as from a server without the route",
+        "long-poll-skipped": "long poll: answered at once, with `X-Wait-Outcome: skipped`",
         # following a presigned link
         "download-fails": "download: 500",
         "download-truncated": "download: the connection closes after half of the announced bytes",

@@ -43,13 +43,18 @@ class TransportProtocol(HttpToolsProtocol):
 class Server(uvicorn.Server):
     """Reports when it accepts connections, and exits on a signal without re-raising it."""
 
-    def __init__(self, config: uvicorn.Config, on_ready: Callable[[], None]) -> None:
-        super().__init__(config)
+    def __init__(self, simulator: Simulator, on_ready: Callable[[], None]) -> None:
+        super().__init__(_config(simulator))
+        self._simulator = simulator
         self._on_ready = on_ready
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await super().startup(sockets=sockets)
         self._on_ready()
+
+    async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        self._simulator.jobs.end_long_polls()  # uvicorn would wait for them.
+        await super().shutdown(sockets=sockets)
 
     @contextlib.contextmanager
     def capture_signals(self) -> Iterator[None]:
@@ -77,7 +82,7 @@ class RunningSimulator:
         listener = _listener(host, port)
         self.base_url = _url(listener)
         ready = threading.Event()
-        self._server = Server(_config(simulator), ready.set)
+        self._server = Server(simulator, ready.set)
         self._thread = threading.Thread(target=self._server.run, args=([listener],), name="simulator", daemon=True)
         self._thread.start()
         while not ready.wait(0.05):
@@ -126,7 +131,7 @@ def run(
     """
     listener = _listener(host, port)
     base_url = _url(listener)
-    Server(_config(create_simulator(settings)), lambda: on_ready(base_url)).run([listener])
+    Server(create_simulator(settings), lambda: on_ready(base_url)).run([listener])
 
 
 def _config(simulator: Simulator) -> uvicorn.Config:

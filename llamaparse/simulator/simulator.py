@@ -32,6 +32,7 @@ class RequestCounts:
     requests: int = 0
     answers_429: int = 0
     uploads: int = 0
+    long_polls: int = 0
     cancel_requests: int = 0
     delete_requests: int = 0
     downloads: int = 0

@@ -230,6 +230,13 @@ def wake(job_id: UUID, by: datetime) -> bool:
         return bool(Job.update(due_at=by).where(Job.job_id == job_id, Job.due_at > by).execute())
 
 
+def move_poll(job_id: UUID, due_at: datetime, to: datetime) -> bool:
+    """Move a job's next poll from `due_at` to `to`. False if the job is no longer waiting for that poll."""
+    is_unchanged = (Job.state == JobState.PARSING) & (Job.due_at == due_at)
+    with writing():
+        return bool(Job.update(due_at=to).where(Job.job_id == job_id, is_unchanged).execute())
+
+
 def wake_all(now: datetime) -> int:
     """Make unfinished work due now, except held erasures: at embedded start-up, and after the clock was set back."""
     is_held = (Erasure.why == TENANT_DELETED) & (Erasure.due_at > now + LONGEST_WAIT)

@@ -13,6 +13,7 @@ from typing import Any, Final
 from uuid import UUID, uuid4
 
 from domain.clock import Clock
+from domain.job.long_polling import can_spare_a_call
 from domain.ratelimit.account import Account
 from domain.ratelimit.learning import pause_s
 from domain.ratelimit.policy import PERMIT_LEASE, PUBLISHED, CallOutcome, EndpointGroup, Gate, Limits, opens_at
@@ -40,6 +41,8 @@ SCHEDULER_LEAD: Final = timedelta(milliseconds=200)
 """The scheduler enqueues a job at most this long before it is due."""
 HUNG_AFTER: Final = timedelta(seconds=60)
 """After this long, a holder with a call in progress may make another one."""
+LONG_POLL_ARRIVAL: Final = timedelta(seconds=1)
+"""A long poll is assumed to reach the provider within this time, and counts against the windows from then."""
 IN_PROGRESS: Final = "an earlier request is still in progress"
 SLOW_S: Final = 20.0
 SLOW_UPLOAD_FACTOR: Final = 6
@@ -115,14 +118,8 @@ class RateLimiter:
             min_interval_s: the time that must have passed since the holder's last call ended.
             patience_s: the caller sleeps through a wait of up to this long, so the job is not rescheduled for it.
         """
-        if not self._quotas:
-            with reading():
-                rows, now = read_rows(), self._clock()
-            self._quotas = {name: self._quota(name, rows, now) for name in EndpointGroup}
-        quota, interval, permit_id = self._quotas[group], timedelta(seconds=min_interval_s), None
-        if quota.is_complete:
-            slow, at = self._slow[group], self._statement_time()
-            permit_id = fast_path.try_grant(quota, holder, job_id, slow=slow, min_interval=interval, now=at)
+        interval = timedelta(seconds=min_interval_s)
+        permit_id = self._try_fast_path(group, holder, job_id, interval)
         if permit_id is None:
             answer = self._throttle(group, holder, job_id, interval) or self._decide(group, holder, job_id, patience_s)
             if isinstance(answer, Scheduled):
@@ -130,6 +127,18 @@ class RateLimiter:
             permit_id = answer.permit_id
         self._held.add(permit_id)
         return Granted(permit_id)
+
+    def try_acquire_long_poll(self) -> int | None:
+        """Count a long poll as a read, and return its permit's id. None if it would wait, or make other calls wait.
+
+        The permit ends by itself after `LONG_POLL_ARRIVAL`. Until the answer, it would look like a slow call to the
+        circuit breaker, and take the place of a call in progress. Call `finish` only to report a 429.
+        """
+        permit_id = self._try_fast_path(EndpointGroup.READ, uuid4(), None, timedelta()) or self._grant_spare_read()
+        if permit_id is not None:
+            with writing():
+                UPDATE_PERMIT.run({"outcome": CallOutcome.OK, "done_at": self._clock() + LONG_POLL_ARRIVAL}, permit_id)
+        return permit_id
 
     def finish(
         self,
@@ -242,6 +251,34 @@ class RateLimiter:
     def _statement_time(self) -> datetime | None:
         """The time for `fast_path`. None lets PostgreSQL read its clock in the statement, saving a round trip."""
         return None if self._clock is server_now and is_postgres() else self._clock()
+
+    def _try_fast_path(
+        self, group: EndpointGroup, holder: UUID, job_id: UUID | None, interval: timedelta
+    ) -> int | None:
+        """Grant an ordinary permit without the lock, and return its id."""
+        if not self._quotas:
+            with reading():
+                rows, now = read_rows(), self._clock()
+            self._quotas = {name: self._quota(name, rows, now) for name in EndpointGroup}
+        quota = self._quotas[group]
+        if not quota.is_complete:
+            return None
+        slow, at = self._slow[group], self._statement_time()
+        return fast_path.try_grant(quota, holder, job_id, slow=slow, min_interval=interval, now=at)
+
+    def _grant_spare_read(self) -> int | None:
+        """Grant a read that may start now, and that no limit over all calls needs for the jobs in progress."""
+        group = EndpointGroup.READ
+        with self._lock(group) as (rows, now):
+            gate = self._gate(group, rows, StoredCalls(group, now), now)
+            if rows[group].broken_at is not None or opens_at(gate, now).at > now:
+                return None
+            for rate in gate.hourly:
+                calls = permits.count_calls(since=now - timedelta(seconds=rate.seconds))
+                if not can_spare_a_call(rate, calls, permits.count_jobs_needing_calls(limit=rate.count)):
+                    return None
+            permit_id: int = create(Permit, group=group, holder=uuid4(), at=now, used_at=now).permit_id
+            return permit_id
 
     def _throttle(
         self, group: EndpointGroup, holder: UUID, job_id: UUID | None, interval: timedelta

@@ -11,7 +11,7 @@ from uuid import UUID
 
 from peewee import SQL, Tuple, fn
 
-from domain.job.states import AttemptState, Provenance
+from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.policy import ABANDONED_AFTER, PERMIT_LEASE, STALLED_AFTER, EndpointGroup
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import reading, writing
@@ -211,6 +211,17 @@ def last_answered_at(group: EndpointGroup, holder: UUID, since: datetime) -> dat
     with reading():
         latest: datetime | None = Permit.done_at.python_value(ended.scalar())
     return latest
+
+
+def count_calls(*, since: datetime) -> int:
+    """How many calls of all groups are in progress, or ended after `since`."""
+    return len(_IN_PROGRESS.rows()) + int(Permit.select().where(Permit.done_at > since).count())
+
+
+def count_jobs_needing_calls(*, limit: int) -> int:
+    """Count the jobs that are at the provider or about to be sent, up to `limit`."""
+    states = (JobState.RESERVED, JobState.SUBMITTING, JobState.IN_DOUBT, JobState.PARSING)
+    return int(Job.select(Job.state).where(Job.due_at.is_null(False), Job.state.in_(states)).limit(limit).count())
 
 
 def attempts_in_flight(now: datetime) -> int:

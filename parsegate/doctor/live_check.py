@@ -94,6 +94,7 @@ class LiveCheck:
         session, first = self._session, self._first_job
         yield self._run_check("list", self._check_list)
         yield self._run_check("metadata", lambda: live_probes.probe_metadata(session, first, self._listed_job))
+        yield self._run_check("long poll", lambda: live_probes.probe_long_poll(session, first.id))
         yield (parsed := self._run_check("result", self._check_result))
         if not parsed.ok:  # the remaining checks need a completed job
             return

@@ -1,10 +1,12 @@
 """Live checks of provider behaviour that is undocumented or disputed. Parsegate handles most outcomes either way."""
 
+import time
 from contextlib import closing
 from http import HTTPStatus
 from typing import Final
 
-from domain.errors import ProviderRejected, failure_reason
+from domain.errors import ParsegateError, ProviderBusy, ProviderRejected, failure_reason
+from domain.job.long_polling import MAX_HOLD_S, was_cut_short
 from domain.money.amounts import format_credits, format_credits_with_unit
 from domain.money.pricing import Terms
 from llamaparse.provider import DownloadFailed, JobStatus
@@ -49,6 +51,24 @@ def probe_metadata(session: LiveRun, created: Job, listed: Job | None) -> Observ
     if omitted := [name for name in jobs if name not in returned]:
         return Observation(f"omitted_by_{'_'.join(omitted)}", f"{message}, but not by {', '.join(omitted)}")
     return Observation("returned", message)
+
+
+def probe_long_poll(session: LiveRun, job_id: str) -> Observation:
+    """Whether the provider holds a request until a job ends. Parsegate polls if it does not."""
+    fallback = "without webhooks, results are polled, and come a few seconds later"
+    hold_s = min(MAX_HOLD_S, session.wait_s)
+    started = time.monotonic()
+    try:
+        answer = session.call(lambda: session.provider.wait_for_end(job_id, hold_s), ProviderBusy)
+    except ParsegateError as error:
+        return Observation("refused", f"the request failed ({error}); {fallback}")
+    elapsed_s = time.monotonic() - started
+    has_ended = answer.job.status.is_final
+    if answer.was_skipped or (not has_ended and was_cut_short(elapsed_s, hold_s)):
+        return Observation("not_held", f"the provider did not hold the request; {fallback}")
+    if has_ended:
+        return Observation("met", f"answered after {elapsed_s:.1f} s, with the job's end")
+    return Observation("held", f"held for {elapsed_s:.1f} s, in which the job did not end")
 
 
 def probe_fast_markdown(session: LiveRun, job_id: str) -> Observation:

@@ -168,6 +168,9 @@ class _DeadlineStream(httpcore.NetworkStream):
                 raise httpcore.WriteError(str(error)) from error
 
     def close(self) -> None:
+        # Closing alone would neither wake a thread that is reading, nor end the connection while it does.
+        with suppress(OSError):
+            socket.socket.shutdown(self._stream.get_extra_info("socket"), socket.SHUT_RDWR)
         self._stream.close()
 
     def start_tls(

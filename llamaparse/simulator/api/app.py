@@ -77,6 +77,7 @@ def _create_app(simulator: Simulator) -> AsgiApp:
     app.add_route("/api/v2/parse/upload", parse.ParseUpload(simulator, creator))
     app.add_route(VERSIONS_PATH, parse.ParseVersions())
     app.add_route("/api/v2/parse/{job_id}", parse.ParseJob(simulator))
+    app.add_route("/api/v2/parse/{job_id}/completion", parse.ParseJob(simulator), suffix="completion")
     app.add_route("/api/v2/parse/{job_id}/cancel", parse.ParseCancel(simulator))
     app.add_route("/api/v1/beta/files", files.Files(simulator))
     app.add_route("/api/v1/beta/files/query", files.FilesQuery(simulator))

@@ -1,4 +1,4 @@
-"""``/api/v2/parse``: create, list, get, cancel, delete and the versions."""
+"""``/api/v2/parse``: create, list, get, wait, cancel, delete and the versions."""
 
 import asyncio
 import contextlib
@@ -40,6 +40,8 @@ from llamaparse.simulator.simulator import Simulator
 
 NO_CREDITS_KEY_PREFIX: Final = "llx-broke"
 """Such a key's account has no credits: creating a job returns 402, and everything else works."""
+MAX_HOLD_S: Final = 30.0
+"""The longest hold of a long poll, and the default. The provider documents neither."""
 
 Request = falcon.asgi.Request
 Response = falcon.asgi.Response
@@ -211,11 +213,48 @@ class ParseJob(Resource):
         image_names = frozenset(list_param(req, "image_filenames"))
         send_json(resp, {"job": view} | render_expansions(job, simulator.outputs(job), names, image_names, link))
 
+    async def on_get_completion(self, req: Request, resp: Response, job_id: str) -> None:
+        """The long poll: answer as `on_get` does, once the job meets `condition` or `timeout_seconds` have passed."""
+        simulator = self._simulator
+        simulator.tally.long_polls += 1
+        if simulator.faults.fires("long-poll-missing"):
+            raise falcon.HTTPRouteNotFound
+        until_running = _waits_until_running(req)
+        hold_s = _hold_s(req)
+        job = simulator.jobs.get(job_id, req.context.project_id)
+        is_skipped = simulator.faults.fires("long-poll-skipped")
+        if not is_skipped:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(hold_s):
+                    await (job.started if until_running else job.ended).wait()
+        await self.on_get(req, resp, job_id)
+        if job.is_terminal or (until_running and job.status is JobStatus.RUNNING):
+            resp.set_header("X-Wait-Outcome", "met")
+        else:
+            resp.set_header("X-Wait-Outcome", "skipped" if is_skipped else "timeout")
+
     async def on_delete(self, req: Request, resp: Response, job_id: str) -> None:
         self._simulator.tally.delete_requests += 1
         job = self._simulator.jobs.get(job_id, req.context.project_id)
         self._simulator.jobs.delete(job)
         send_json(resp, {"id": job.id, "project_id": job.project_id})
+
+
+def _waits_until_running(req: Request) -> bool:
+    """Read a long poll's `condition`. Raises a 422 `ApiError` if it is invalid."""
+    condition = req.get_param("condition", default="terminal")
+    if condition not in {"running", "terminal"}:
+        raise validation_error(("query", "condition"), "Input should be 'running' or 'terminal'", "enum")
+    return condition == "running"
+
+
+def _hold_s(req: Request) -> float:
+    """Read a long poll's `timeout_seconds`. Raises a 422 `ApiError` if it is invalid."""
+    with contextlib.suppress(ValueError):
+        seconds = float(req.get_param("timeout_seconds") or MAX_HOLD_S)
+        if seconds >= 0:
+            return min(seconds, MAX_HOLD_S)
+    raise validation_error(("query", "timeout_seconds"), "Input should be a number that is not negative")
 
 
 class ParseCancel(Resource):

@@ -81,6 +81,7 @@ class Job:
         usage_reads: how often `usage.credits` has been reported.
         deleted: removed by a DELETE and kept only for the statistics.
         forgotten: dropped by the provider and kept only for the statistics.
+        started, ended: wake the long polls for the conditions `running` and `terminal`.
     """
 
     id: str
@@ -105,6 +106,13 @@ class Job:
     created_at: datetime = field(default_factory=lambda: datetime.now(UTC))
     updated_at: datetime = field(default_factory=lambda: datetime.now(UTC))
     task: asyncio.Task[None] | None = None
+    started: asyncio.Event = field(default_factory=asyncio.Event)
+    ended: asyncio.Event = field(default_factory=asyncio.Event)
+
+    def end_long_polls(self) -> None:
+        """Have every long poll for the job answered now."""
+        self.started.set()
+        self.ended.set()
 
     @property
     def is_terminal(self) -> bool:

@@ -126,6 +126,7 @@ class JobStore:
         for job in self._jobs.values():
             job.forgotten = True
             job.result = None
+            job.end_long_polls()
             if job.task is not None:
                 job.task.cancel()
 
@@ -170,7 +171,13 @@ class JobStore:
             await asyncio.wait([job.task])
         await self._webhooks.drain(job.channels)
 
+    def end_long_polls(self) -> None:
+        """Have every long poll answered now."""
+        for job in self._jobs.values():
+            job.end_long_polls()
+
     async def close(self) -> None:
+        self.end_long_polls()
         if self._client is not None:
             await self._client.aclose()
             self._client = None
@@ -308,8 +315,10 @@ class JobStore:
     def _set_status(self, job: Job, status: JobStatus) -> None:
         job.status = status
         job.updated_at = datetime.now(UTC)
+        job.started.set()
         if job.is_terminal:
             job.ended_at = self._clock()
+            job.ended.set()
         self._emit_event(job)
 
     def _emit_event(self, job: Job) -> None:

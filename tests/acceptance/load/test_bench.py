@@ -25,6 +25,7 @@ EXPECTED_OUTPUT = {
         "| Parsegate with webhooks, at half load |",
         "| Parsegate without webhooks, jobs of 3 s |",
         "| SDK, jobs of 3 s |",
+        "| Parsegate without webhooks, 5 at a time |",
     ],
     "distance": ["| 2 workers, 20 ms away |", "| 2 workers, 20 ms away, beside a deferred job |"],
     "scale": ["| 1 worker |", "| 2 gateways |", "jobs in flight cost no thread"],

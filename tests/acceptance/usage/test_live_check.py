@@ -16,7 +16,8 @@ from tests.support.system.processes import Program, environment_without_settings
 from tests.support.system.servers import free_port
 
 CHECKS: Final = (
-    *("key", "wrong key", "create", "list", "metadata", "result", "price", "webhook", "fast Markdown", "link"),
+    *("key", "wrong key", "create", "list", "metadata", "long poll", "result", "price", "webhook"),
+    *("fast Markdown", "link"),
     *("end is final", "routed job", "cancel", "unknown job", "same file", "failed job", "spreadsheet"),
     *("Markdown picture", "long sheet"),
 )

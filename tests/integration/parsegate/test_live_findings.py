@@ -51,6 +51,7 @@ def test_default_run_stays_within_the_stated_cost_and_cleans_up(run, provider):
     found = report(run)
     expected = {
         "metadata": "returned",
+        "long poll": "met",
         "fast Markdown": "available",
         "link": "downloaded",
         "routed job": "as_expected",
@@ -87,7 +88,7 @@ def test_default_run_stays_within_the_stated_cost_and_cleans_up(run, provider):
             {"same file": "free_unmarked", "link": "downloaded"},
             [],
         ),
-        (["download_fails"], {"link": "failed"}, ["link"]),
+        (["download_fails", "long_poll_missing"], {"link": "failed", "long poll": "refused"}, ["link"]),
         (["download_truncated"], {"link": "failed"}, ["link"]),
     ],
 )

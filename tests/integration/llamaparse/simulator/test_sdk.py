@@ -216,3 +216,37 @@ def test_the_same_file_with_the_same_options_is_free_for_48_hours(start: Callabl
         assert credits_of(sdk, parse(sdk, upload(sdk, pdf))) == 9
     assert provider.stats()["cache_hits"] == 3
     assert provider.stats()["credits_billed"] == 9 + 9 + 6 + 9 + 9
+
+
+# Long polls
+
+
+def test_a_long_poll_says_why_it_ended(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
+    def wait(**options: Any) -> tuple[str, str]:
+        response = sdk.parsing.with_raw_response.get_completion(job_id, **options)
+        return response.headers["X-Wait-Outcome"], response.parse().job.status
+
+    provider.faults(job_stuck=1)
+    job_id = parse(sdk, upload(sdk, pdf))
+    assert wait(timeout_seconds=0.01) == ("timeout", "PENDING")
+    provider.faults(job_stuck=0, long_poll_skipped=1)
+    assert wait() == ("skipped", "PENDING")
+
+    provider.faults(long_poll_skipped=0)
+    job_id = parse(sdk, upload(sdk, pdf))
+    assert wait(condition="running")[0] == "met"
+    assert wait() == ("met", "COMPLETED")
+    with pytest.raises(llama_cloud.UnprocessableEntityError):
+        wait(timeout_seconds=-1)
+
+
+@pytest.mark.parametrize("is_missing", [False, True])
+def test_the_sdk_needs_one_long_poll_or_falls_back(
+    sdk: LlamaCloud, provider: Provider, pdf: Path, is_missing: bool
+) -> None:
+    provider.faults(long_poll_missing=int(is_missing))
+    result = sdk.parsing.parse(file_id=upload(sdk, pdf), **EFFECTIVE, expand=["text"], polling_interval=0.05)
+    stats = provider.stats()
+    assert result.text is not None
+    assert stats["long_polls"] == 1
+    assert (stats["requests"] > 3) == is_missing
