@@ -27,7 +27,7 @@ from actors.permits import limited_call
 from actors.recovery.dead_letters import report_dead_letter
 from actors.roles import Role
 from domain.config.servers import display_address
-from domain.errors import ParsegateError, RequestRejected, StoreUnavailable
+from domain.errors import ParsegateError, RequestRejected, RestartNeeded, StoreUnavailable
 from domain.job.long_polling import MAX_LONG_POLLS
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode, Settings, check_safeguards, check_server_settings, read_settings
@@ -127,7 +127,7 @@ def check_parsers(parsers: ParserPool, guard: StoreGuard) -> None:
     """Start a local parser, and log a warning if its sandbox is incomplete. A server calls this once.
 
     Raises:
-        BadSetting, StoreUnavailable: no parser can start, so every job would wait.
+        BadSetting, StoreUnavailable, RestartNeeded: no parser can start, so every job would wait.
     """
     if guard.is_hanging:
         return  # A parser would hang too, because its sandbox resolves the store's path.
@@ -146,7 +146,7 @@ def warn_about_parsers(parsers: ParserPool, guard: StoreGuard) -> None:
     """
     try:
         check_parsers(parsers, guard)
-    except StoreUnavailable as error:
+    except (StoreUnavailable, RestartNeeded) as error:
         log.error(
             "this process cannot count pages or parse locally",
             cause=str(error),

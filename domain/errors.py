@@ -2,6 +2,7 @@
 
     ParsegateError
     ├── Waiting                       postpone the job; no retry is used
+    │   └── RestartNeeded             Parsegate's files were replaced under the running process
     ├── Transient                     retry with backoff
     │   ├── ProviderUnavailable       no response, or 5xx, 408, 409 or 425; safe to repeat
     │   │   └── ProviderResponseLost  the request may have taken effect; check before repeating it
@@ -55,6 +56,18 @@ class Waiting(ParsegateError):
     """The job must wait. Waiting does not use a retry."""
 
     reason = "waiting"
+
+
+class RestartNeeded(Waiting):
+    """Parsegate's files were replaced while it was running. Jobs that need the local parser wait for a restart."""
+
+    reason = "restart_needed"
+
+    def __init__(self) -> None:
+        super().__init__(
+            "Parsegate's files were replaced or removed while it was running, so it needs a restart before it can use "
+            "its local parser."
+        )
 
 
 class Transient(ParsegateError):

@@ -41,6 +41,7 @@ from parsegate_local.process.child_handle import (
     send_message,
     send_page,
 )
+from parsegate_local.process.installation import is_own_module
 from parsegate_local.process.steps import HelperFinished, Steps
 from parsegate_local.sandbox.confine import confine
 from parsegate_local.sandbox.imports import store_bytecode
@@ -160,9 +161,15 @@ def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO)
     except StoreUnavailable as error:
         return {"failed": str(error)}
     except Exception as error:  # noqa: BLE001 - the parent raises it
-        return {"mistake": f"{type(error).__name__}: {error}"}
+        return _describe_unexpected(error)
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
+
+
+def _describe_unexpected(error: Exception) -> dict[str, Any]:
+    if isinstance(error, ImportError) and is_own_module(error.name):
+        return {"lacks_module": True}
+    return {"mistake": f"{type(error).__name__}: {error}"}
 
 
 def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, steps: Steps) -> dict[str, Any]:

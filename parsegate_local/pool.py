@@ -147,7 +147,7 @@ class ParserPool:
         Raises:
             DocumentRefused: also DOCUMENT_TOO_LARGE if the document exceeds the memory or time limit.
             RequestRejected: `target_pages` is malformed.
-            Waiting: every child is busy.
+            Waiting: every child is busy, or the process needs a restart.
             StoreUnavailable: the document cannot be read, or no child could be started.
             ParserInternalError: the parser raised an unexpected exception.
         """

@@ -39,6 +39,7 @@ from domain.errors import (
     ProviderResponseLost,
     ProviderUnavailable,
     RequestRejected,
+    RestartNeeded,
     Transient,
 )
 from domain.job import events
@@ -50,7 +51,7 @@ from domain.job.provider_request import options_for_range, range_of
 from domain.job.sharing import abandoned_since
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.learning import DEFAULT_PAUSE_S
-from domain.ratelimit.parser_bulkhead import ParsersBusy
+from domain.ratelimit.parser_bulkhead import ParsersBusy, retry_delay_s
 from domain.settings import Mode, Settings
 from domain.wire.signatures import EVENT_ROUTE, job_secret
 from llamaparse.provider import Forbidden, JobRequest, Missing, Provider, ProviderJob, Tags
@@ -109,8 +110,8 @@ def upload_file(context: Context, snapshot: Snapshot) -> None:
 def _try_upload(context: Context, provider: Provider, snapshot: Snapshot, attempt: Attempt) -> None:
     try:
         uploaded = _upload(context, provider, snapshot, attempt.attempt_id)
-    except ParsersBusy as error:  # A name without a type needs a parser to find one.
-        records.postpone(snapshot.job, context.after(error.retry_after_s), message=str(error), counts=False)
+    except (ParsersBusy, RestartNeeded) as error:  # A name without a type needs a parser to find one.
+        records.postpone(snapshot.job, context.after(retry_delay_s(error)), message=str(error), counts=False)
     except ParsegateError as error:
         _handle_send_error(context, snapshot, attempt, error)
     else:

@@ -18,6 +18,9 @@ _ZIPPED_OFFICE: Final = frozenset(
     ["docm", "docx", "dotm", "ods", "potm", "potx", "pptm", "pptx", "xlsb", "xlsm", "xlsx"]
 )
 _OTHER_OFFICE: Final = frozenset(["doc", "dot", "dotx", "odp", "odt", "pot", "ppt", "xls"])
+_NEVER_ZIPPED: Final = (
+    "bmp csv eml gif heic heif htm html jpeg jpg markdown md msg pdf png rtf svg tab tif tiff tsv txt webp xhtml xml"
+)
 _ARCHIVES: Final = frozenset(["7z", "bz2", "cab", "gz", "rar", "tar", "tbz2", "tgz", "txz", "xz", "zip", "zipx", "zst"])
 UNPACK_ARCHIVE: Final = "No parser reads an archive. Unpack it, and submit the files in it."
 _EXTENSIONS: Final = frozenset(f"{_DOCUMENTED} {_UNDOCUMENTED}".split())
@@ -36,6 +39,11 @@ def has_office_extension(filename: str) -> bool:
 def has_archive_extension(filename: str) -> bool:
     """True for names such as ``invoices.zip`` and ``scans.tar.gz``."""
     return _extension(filename) in _ARCHIVES
+
+
+def is_never_zipped(filename: str) -> bool:
+    """True for the names of documents that are never a ZIP archive, such as PDF, pictures and text."""
+    return _extension(filename) in _NEVER_ZIPPED.split()
 
 
 def explain_refusal(error: ParsegateError, filename: str) -> ParsegateError:

@@ -8,7 +8,7 @@ them parsed locally.
 
 from typing import Final
 
-from domain.job.document_extensions import UNPACK_ARCHIVE, has_archive_extension
+from domain.job.document_extensions import UNPACK_ARCHIVE, has_archive_extension, is_never_zipped
 from domain.job.documents import NON_DOCUMENT
 from domain.job.rows import JobRow
 
@@ -53,6 +53,8 @@ def refusal_of_unknown_type(filename: str, *, has_private_key: bool) -> str:
         return PRIVATE_KEY_NOT_UPLOADED
     if has_archive_extension(filename):
         return f"It is not a document, so it was not uploaded. {UNPACK_ARCHIVE}"
+    if is_never_zipped(filename):
+        return f"It is a ZIP archive, despite its name, so it was not uploaded. {UNPACK_ARCHIVE}"
     return UNKNOWN_TYPE_NOT_UPLOADED
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from domain.errors import Waiting
+from domain.errors import RestartNeeded, Waiting
 
 SHARED_PERMITS: Final = 2
 """Any tenant may use these. The others are only for tenants that have none."""
@@ -20,6 +20,8 @@ RETRY_SPACING_S: Final = 0.05
 """A tenant's postponed jobs return one by one: often enough to keep the parsers busy, and too rarely to cost much."""
 MAX_RETRY_S: Final = 600.0
 DEFAULT_RETRY_S: Final = 2.0
+RESTART_RETRY_S: Final = 10.0
+"""Each try may start a parser, and a restart may be hours away."""
 BACKGROUND: Final = "\0background"
 """Stands in for the tenant of the jobs that no caller waits for. A tenant's name has no NUL."""
 
@@ -34,6 +36,8 @@ class ParsersBusy(Waiting):
 
 def retry_delay_s(error: Waiting) -> float:
     """Return how long to postpone a job that could not use a parser."""
+    if isinstance(error, RestartNeeded):
+        return RESTART_RETRY_S
     return error.retry_after_s if isinstance(error, ParsersBusy) else DEFAULT_RETRY_S
 
 

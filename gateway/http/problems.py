@@ -22,6 +22,7 @@ from domain.errors import (
     ParsegateError,
     Permanent,
     RequestConflict,
+    RestartNeeded,
     ResultLost,
     Transient,
     Waiting,
@@ -169,7 +170,8 @@ async def _on_parsegate_error(
         status = 422
     if status >= 500:
         log.error("request failed", reason=error.reason, error=str(error), correlation_id=correlation_id(req))
-    _render(req, resp, status, error.reason, GENERIC_DETAILS.get(status, str(error)), {})
+    detail = str(error) if isinstance(error, RestartNeeded) else GENERIC_DETAILS.get(status, str(error))
+    _render(req, resp, status, error.reason, detail, {})
     if isinstance(error, Misconfigured) and not isinstance(error, WrongSchema):
         resp.set_header("X-Should-Retry", "false")  # read by the official SDK; an operator must act first
     elif status == 503:

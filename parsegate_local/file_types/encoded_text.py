@@ -41,10 +41,12 @@ def detect_encoded_text(content: BinaryIO, filename: str) -> bool:
     """
     if not _may_name_encoded_text(filename):
         return False
+    if is_outlook_item(content, filename):
+        return True
     content.seek(0)
     head = content.read(HEAD_BYTES)
     if not may_be_text(head):
-        return is_outlook_item(content, filename)
+        return False
     # Mail and PostScript may have binary parts, with which their kind is unknown.
     kind = file_kind(content, filename)
     if kind not in {"text", "unknown"}:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable
 from typing import BinaryIO, Final
 
-from domain.job.document_extensions import has_document_extension
+from domain.job.document_extensions import has_document_extension, is_never_zipped
 from parsegate_local.file_types.embedded_keys import holds_private_key
 from parsegate_local.file_types.file_kind import HEAD_BYTES, ZIP_MAGIC, file_kind, file_suffix
 from parsegate_local.file_types.private_keys import detect_private_key
@@ -49,13 +49,16 @@ def has_private_key(content: BinaryIO) -> bool:
 def detect_unknown_type(content: BinaryIO, filename: str, detect_extension: Callable[[], str | None]) -> bool:
     """Whether neither a file's name nor its bytes are of a type that a parser reads, as for a database or a backup.
 
+    A ZIP archive is judged by its bytes alone under a name such as ``.pdf``.
+
     Args:
         detect_extension: looks into a ZIP archive or an Office container, which only the sandbox opens.
     """
-    if has_document_extension(filename):
-        return False
     content.seek(0)
     head = content.read(HEAD_BYTES)
+    is_misnamed_archive = head.startswith(ZIP_MAGIC) and is_never_zipped(filename)
+    if has_document_extension(filename) and not is_misnamed_archive:
+        return False
     if head.startswith((_RTF_MAGIC, *_NUMBERED_TYPES.get(file_suffix(filename), ()))):
         return False
     if head.startswith(ZIP_MAGIC):

@@ -26,6 +26,7 @@ from domain.errors import DocumentRefused, ParserUnavailable
 from domain.system import group_usage
 from parsegate_local.file_types.file_kind import HEAD_BYTES, MAX_TEXT_BYTES, SPLIT_ADVICE, may_be_text
 from parsegate_local.file_types.size_limit import LARGE_MAILBOX_ADVICE
+from parsegate_local.process import installation
 from parsegate_local.process.steps import log_page_error
 
 LENGTH_PREFIX: Final = struct.Struct(">I")
@@ -41,6 +42,8 @@ RESPONSE_BYTES_PER_TEXT_BYTE: Final = 7
 """What each byte of a text file adds. A Thai letter takes one in the file, and three each in the text and Markdown."""
 
 _POLL_S: Final = 1.0
+_UNCAUGHT_EXCEPTION: Final = 1
+"""Python's exit status."""
 _CHUNK_BYTES: Final = 1024 * 1024
 _PIECE_CHARACTERS: Final = 1024 * 1024
 _INHERITED_VARIABLES: Final = (
@@ -92,6 +95,7 @@ class Child:
 
     Raises:
         ParserUnavailable: the child did not start.
+        RestartNeeded: the installed files are no longer those of this process.
     """
 
     def __init__(self, memory_bytes: int, max_resident_bytes: int, stall_s: float, sandbox: Sandbox) -> None:
@@ -99,6 +103,7 @@ class Child:
         self._stall_s = stall_s
         self.is_usable = True
         self.has_parsed = False
+        installation.check_version()
         try:
             with ExitStack() as held:
                 self._start([str(memory_bytes), str(max_resident_bytes), json.dumps(sandbox)], held)
@@ -114,15 +119,13 @@ class Child:
         held.enter_context(self._socket)
         arguments = [str(child_socket.fileno()), *arguments, self._folder]
         command = [sys.executable, "-P", "-m", "parsegate_local.child", *arguments]
-        environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ}
-        environment |= _SINGLE_THREADED | _SMALL_RESERVE | _REUSED_MEMORY
         with child_socket, _stop_signals_blocked():
             self._process = subprocess.Popen(  # noqa: S603 - this program itself
                 command,
                 pass_fds=[child_socket.fileno()],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.DEVNULL,
-                env=environment,
+                env=_environment(),
                 process_group=0,
             )
         held.enter_context(self._process)
@@ -134,6 +137,8 @@ class Child:
             greeting = self._receive(MAX_RESPONSE_BYTES, self._watch(deadline))
         except ChildDied:
             self.kill()
+            if self._process.returncode == _UNCAUGHT_EXCEPTION:
+                installation.check_imports(_environment(), START_TIMEOUT_S)
             is_late = time.monotonic() >= deadline
             greeting = {"failed": "it timed out" if is_late else f"it exited with status {self._process.returncode}"}
         if "failed" in greeting:
@@ -162,10 +167,23 @@ class Child:
         Raises:
             DocumentRefused: the response is too large.
             ChildDied: the child exited, was stuck or missed the deadline.
+            RestartNeeded: the installed files are no longer those of this process.
         """
         self.is_usable = False
+        installation.check_version()
+        try:
+            response = self._exchange(task, descriptor, self._watch(deadline, on_wait), answer)
+        finally:
+            installation.check_version()  # A child loads its readers when a task first needs them.
+        if "lacks_module" in response:
+            installation.refuse()
+        self.is_usable = not response.get("retires")
+        return response
+
+    def _exchange(
+        self, task: dict[str, Any], descriptor: int, watch: _Watch, answer: Callable[[list[Any]], Any]
+    ) -> dict[str, Any]:
         body = json.dumps(task).encode()
-        watch = self._watch(deadline, on_wait)
         step: list[int] = []
         announced: set[int] = set()
         pages: list[list[Any]] = []
@@ -194,9 +212,8 @@ class Child:
                     break
         except (OSError, ChildDied) as error:
             self.kill()
-            timed_out = time.monotonic() >= deadline or self._process.returncode == -signal.SIGPROF
+            timed_out = time.monotonic() >= watch.deadline or self._process.returncode == -signal.SIGPROF
             raise ChildDied(step, timed_out=timed_out) from error
-        self.is_usable = not response.get("retires")
         return {"pages": pages, **response}
 
     def kill(self) -> None:
@@ -232,6 +249,11 @@ class Child:
         return buffer
 
 
+def _environment() -> dict[str, str]:
+    inherited = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ}
+    return inherited | _SINGLE_THREADED | _SMALL_RESERVE | _REUSED_MEMORY
+
+
 @contextmanager
 def _stop_signals_blocked() -> Iterator[None]:
     """Block `STOP_SIGNALS` in this thread. A child inherits that, so it survives them until it can ignore them."""
@@ -251,7 +273,7 @@ class _Watch:
         self._pid = pid
         self._memory_bytes = memory_bytes
         self._stall_s = stall_s
-        self._deadline = deadline
+        self.deadline = deadline
         self._on_wait = on_wait
         self._look_at, self._idle_s = time.monotonic() + _POLL_S, 0.0
         self._progress: list[object] = []
@@ -270,9 +292,9 @@ class _Watch:
             self._progress = progress
             self._look_at = now + _POLL_S
             self._on_wait()
-        if now >= self._deadline or self._idle_s >= self._stall_s:
+        if now >= self.deadline or self._idle_s >= self._stall_s:
             raise ChildDied
-        return min(self._look_at, self._deadline) - now
+        return min(self._look_at, self.deadline) - now
 
 
 def _append(texts: dict[int, str], index: int, piece: str) -> None:

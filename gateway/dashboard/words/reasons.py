@@ -85,6 +85,7 @@ REASONS: Final[Mapping[str, str]] = {
     "result_gone": "Stored result missing",
     "sent_just_now": "Event just sent",
     "parser_unavailable": "Local parser could not start",
+    "restart_needed": "Waiting for a restart",
     "store_refused": "Database or broker denied access",
     "store_unavailable": "Database, broker or store unavailable",
     "too_soon": "Too early",

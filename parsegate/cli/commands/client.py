@@ -77,6 +77,7 @@ def submit(
         if dry_run:
             quote_submissions(plan.submissions, as_json)
             return
+        files = [submission.path for submission in plan.submissions]
         jobs, failure = _submit_all(client, plan)
         if failure is None:
             plan.end_choices()

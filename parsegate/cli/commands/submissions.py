@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 import click
 
-from domain.errors import RequestRejected
+from domain.errors import RequestRejected, StoreUnavailable
 from domain.job.known_files import KnownFiles, Restriction, restricted_fields
 from domain.job.local_only import has_local_only_tag
 from domain.job.non_documents import NON_DOCUMENT_WARNING
@@ -30,6 +30,7 @@ from parsegate.cli.parse.server.joined_server import PlanPrice, keep_to_own_budg
 from parsegate_client import Client
 lazy from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
 lazy from parsegate.cli.parse.inputs.finder import Input
+lazy from parsegate.cli.parse.inputs.unpaid_results import UnpaidResults
 lazy from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
 lazy from parsegate.cli.parse.plan.fingerprints import Fingerprints
 lazy from parsegate.cli.parse.plan.planner import Task
@@ -76,7 +77,8 @@ def plan_submissions(
 
     Raises:
         BadSetting: the server is too old, or `upload_local` could have no effect.
-        RequestRejected: a file or a mark cannot be read, or the files exceed the command's own budget.
+        RequestRejected: a file, a mark or a record cannot be read, every file is left out, or the files exceed the
+            command's own budget.
     """
     settings = read_settings()
     status = read_status(client)
@@ -84,6 +86,7 @@ def plan_submissions(
     if mode.overrides_server:
         click.echo(STAYS_LOCAL, err=True)
     shared = {**fields, **mode.fields, **fields_for_inputs(map(str, files), given)}
+    files = _without_unpaid_results(files)  # A file that remains of several is not "the only input".
     if "documents_only" in shared and not mode.is_local and not dry_run:
         _note_non_documents(files)
     hashes = [_sha256(path) for path in files]
@@ -126,6 +129,27 @@ def plan_submissions(
     if mode.uploads_local and not status["simulator"]:
         return SubmissionPlan(mode, submissions, has_become_local, partial(choices.end, untagged))
     return SubmissionPlan(mode, submissions, has_become_local)
+
+
+def _without_unpaid_results(files: Sequence[Path]) -> list[Path]:
+    """Leave out the unpaid results of ``parse``, and say so on standard error.
+
+    Raises:
+        RequestRejected: no file remains, or a record that may list one of them is busy or unreadable.
+    """
+    results = UnpaidResults()
+    kept = []
+    for path in files:
+        try:
+            if not results.includes(str(path)):
+                kept.append(path)
+        except StoreUnavailable as error:
+            raise RequestRejected(printable(f"{path}: {error} Nothing was submitted.")) from None
+    for note in results.describe():
+        _note(note)
+    if not kept:
+        raise RequestRejected("Every file was left out, so nothing was submitted.")
+    return kept
 
 
 def _check_marks(files: Mapping[Path, File], places: Places) -> None:

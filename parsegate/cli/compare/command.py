@@ -26,6 +26,7 @@ from parsegate.cli.local_memory import notes
 from parsegate.cli.local_mode import fields_for_inputs
 from parsegate.cli.output import print_location_warnings
 from parsegate.cli.parse.inputs.finder import OTHER_TYPE, PRIVATE_KEY, Finder, Input
+from parsegate.cli.parse.inputs.unpaid_results import UNPAID_RESULT
 from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.jobs.interruption import stopping_like_ctrl_c
 from parsegate.cli.parse.kept_local.local_only import describe_deletion
@@ -191,6 +192,7 @@ class _Steps:
         inputs = finder.find(paths)
         finder.warn_of_named_keys()
         self.skipped.update(dict.fromkeys(finder.private_keys, PRIVATE_KEY))
+        self.skipped.update(dict.fromkeys(finder.unpaid_results, UNPAID_RESULT))
         self.skipped.update(dict.fromkeys(finder.other_types, OTHER_TYPE))
         inputs = [item for item in inputs if item.is_url or not _is_report(Path(item.location))]
         if output is not None and any(item.source == str(output.resolve()) for item in inputs):

@@ -20,12 +20,13 @@ from parsegate.cli.parse.jobs.runner import Runner, Steps
 from parsegate.cli.parse.plan.planner import Plan
 from parsegate.cli.parse.record.manifest import Manifest, Origin
 from parsegate.cli.parse.report.progress import Cost, Report, count
-from parsegate.cli.parse.server.full_disk import check_disks, naming_full_disks
+from parsegate.cli.parse.server.full_disk import check_disks, naming_full_disks, restart_error
 from parsegate.cli.parse.server.interface import Server
 from parsegate.cli.parse.server.joined_server import PlanPrice, keep_to_own_budget
 from parsegate.cli.parse.server.opening import open_scratch_server, open_server
 from parsegate.cli.parse.server.records import Job
 from parsegate_client import ParsegateError
+from parsegate_local.process import installation
 
 PRICE_MAY_RISE: Final = (
     "The price may rise: stored documents for these inputs are older than PARSEGATE_RETENTION_DAYS allows. "
@@ -166,7 +167,12 @@ class PlannedRun:
         )
 
     def _handle_stall(self) -> None:
-        """Raise if the disk is full. Start missing workers: a result that was removed since the plan may need a job."""
+        """Raise if the disk is full, or the command's own server needs a restart.
+
+        Otherwise start missing workers: a result that was removed since the plan may need a job.
+        """
+        if self.server.host.is_temporary and installation.has_refused.is_set():
+            raise restart_error()
         check_disks(self._settings)
         if not self.server.host.is_working:
             self.server.host.start_work(self.earlier.background)

@@ -9,7 +9,8 @@ import pytest
 from domain.ratelimit.parser_bulkhead import ParserBulkhead, ParsersBusy
 from tests.integration.local_mode.installation import CREDITS, KEYLESS, LIVE, PAGE_CREDITS, sha256_of, write
 from tests.support.samples.non_documents import NON_DOCUMENTS, POINTER, SETTINGS, keynote, unknown_types
-from tests.support.samples.office import docx
+from tests.support.samples.office import archive, docx
+from tests.support.samples.outlook import msg
 
 
 @pytest.fixture
@@ -182,6 +183,32 @@ def test_a_word_file_named_zip_and_the_providers_other_types_are_uploaded(site):
 
     assert sorted(site.uploads) == sorted(map(sha256_of, every_file()))
     assert outcome.cost == site.bill > 0
+
+
+@pytest.mark.parametrize("command", [("parse", "-o", "out"), ("submit",)], ids=lambda command: command[0])
+def test_a_zip_archive_under_a_documents_name_is_refused(site, command):
+    content = write("in/a.pdf")
+    for name in ("scans.pdf", "scans.PNG", "scans.txt"):
+        Path("in", name).write_bytes(archive({"report.pdf": b"%PDF-1.7", ".env": SETTINGS + name.encode()}))
+
+    site.command(*command, *every_file(), status=None)
+
+    site.assert_bought(content)
+    refused = [job for job in site.jobs() if job["filename"] != "a.pdf"]
+    assert [(job["reason"], "Unpack" in job["message"]) for job in refused] == [("UNSUPPORTED_FILE_TYPE", True)] * 3
+
+
+def test_a_damaged_outlook_file_stays_local_and_misnamed_documents_are_uploaded(site):
+    write("in/report.msg")
+    Path("in/note.msg").write_text("A plain note.")
+    Path("in/letter.pdf").write_bytes(docx("<w:p><w:r><w:t>Dear tenants</w:t></w:r></w:p>"))
+    documents = sorted(map(sha256_of, every_file()))
+    Path("in/zeroed.msg").write_bytes(bytes(512) + msg()[512:])
+
+    outcome = site.parse(status=1)
+
+    assert sorted(site.uploads) == documents
+    assert outcome.cost == site.bill
 
 
 @pytest.mark.parametrize("flags", [[], ["--mode=local"], ["--mode=real"]], ids=str)

@@ -250,6 +250,29 @@ def test_a_message_that_cannot_be_read_is_refused_and_stays_local(content):
     assert count_pages(io.BytesIO(content), "a.msg").kind == ENCODED_TEXT
 
 
+def without_directory(content):
+    sector_bytes = 1 << content[30]
+    start = (int.from_bytes(content[48:52], "little") + 1) * sector_bytes
+    return content[:start] + bytes(sector_bytes) + content[start + sector_bytes :]
+
+
+@pytest.mark.parametrize(
+    "content",
+    [bytes(512) + msg()[512:], b"\xff" * 8 + msg()[8:], bytes(512) + b"A long body.\n" * 999, without_directory(msg())],
+    ids=["zeroed header", "other signature", "zeroed header before text", "no root entry"],
+)
+def test_a_damaged_message_counts_as_mail_by_its_name(content):
+    assert refused(content, "a.MSG") == "UNSUPPORTED_FILE_TYPE"
+    assert count_pages(io.BytesIO(content), "a.MSG").kind == ENCODED_TEXT
+    assert count_pages(io.BytesIO(content), "a.doc").kind != ENCODED_TEXT
+
+
+@pytest.mark.parametrize("content", [b"A note.", "A note.".encode("utf-16"), rb"{\rtf1 A note.}"], ids=repr)
+def test_text_that_is_named_like_a_message_is_no_mail(content):
+    assert parse(content, "a.msg").text.strip() == "A note."
+    assert count_pages(io.BytesIO(content), "a.msg").kind != ENCODED_TEXT
+
+
 @pytest.mark.parametrize("name", ["a.msg", "a.doc", "download.bin", "a"])
 def test_a_message_stays_local_under_any_name_that_the_provider_does_not_read(name):
     assert count_pages(io.BytesIO(msg()), name).kind == ENCODED_TEXT

@@ -119,7 +119,7 @@ def _read_files(paths: Sequence[str], settings: Settings) -> dict[str, File]:
     def warn(name: str, problem: str) -> None:
         _note(f"warning   {name}: {problem} So its copies and waiting jobs are not covered.")
 
-    finder = Finder(None, settings.data_dir, warn, lambda _: None)
+    finder = Finder(None, settings.data_dir, warn, lambda _: None, keeps_results=True)
     spelling = Spelling()
     files = {}
     # An absolute path is never taken for standard input or a URL.

@@ -18,11 +18,13 @@ from typing import BinaryIO, Final
 from urllib.parse import unquote, urlsplit
 
 from domain.config.sources import redact_url
+from domain.errors import StoreUnavailable
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.local_memory.files import URL_SOURCE
 from parsegate.cli.parse.inputs.document_types import has_readable_type, is_clutter
 from parsegate.cli.parse.inputs.exclude_patterns import ExcludePatterns, describe_excluded
 from parsegate.cli.parse.inputs.private_keys import is_private_key, key_warning
+from parsegate.cli.parse.inputs.unpaid_results import UnpaidResults
 from parsegate.cli.parse.record.manifest import STATE_FOLDER, Manifest, filename_of
 from parsegate.runtime.data_folder import is_internal
 from parsegate_local.file_types.encoded_text import detect_encoded_text
@@ -86,12 +88,19 @@ class Input:
 class Finder:
     """Finds the inputs of ``parse``, ``quote`` and ``compare``.
 
-    It never returns earlier results or the files of a data folder, which include secrets. `other_types` has the
-    files that it left out because neither parser reads their type. `key_inputs` has the private keys that it left out,
-    which are all but those that an argument names. `excluded` has the `Input.source` of these keys, and of each
-    file, folder and URL that ``--exclude`` left out. `named` has the source of each argument, `folders` the arguments
-    that are folders, and `unreadable` the paths that are missing or could not be listed, apart from dead links.
-    `pattern_roots` has the absolute folders in which patterns start, and `base` the one in which the labels do.
+    It never returns the output folder's results or the files of a data folder, which include secrets.
+
+    Attributes:
+        other_types: the files that it left out because neither parser reads their type.
+        key_inputs: the private keys that it left out, which are all but those that an argument names.
+        unpaid_results: the results in other output folders that it left out. See `UnpaidResults`.
+        excluded: the `Input.source` of these keys and results, and of each file, folder and URL that ``--exclude``
+            left out.
+        named: the source of each argument.
+        folders: the arguments that are folders.
+        unreadable: the paths that are missing or could not be examined, apart from dead links.
+        pattern_roots: the absolute folders in which patterns start.
+        base: the folder in which the labels start.
 
     Args:
         manifest: of the output folder. Without one, standard input cannot be read.
@@ -99,6 +108,7 @@ class Finder:
         note: called with a message about what is left out.
         exclude: the patterns of ``--exclude``. Warnings about them go to standard error.
         warns_of_patterns: False leaves those warnings out.
+        keeps_results: also return the unpaid results. This is for a command that uploads nothing.
     """
 
     def __init__(
@@ -110,9 +120,11 @@ class Finder:
         exclude: Sequence[str] = (),
         *,
         warns_of_patterns: bool = True,
+        keeps_results: bool = False,
     ) -> None:
         self.other_types: list[str] = []
         self.key_inputs: list[Input] = []
+        self.unpaid_results: list[str] = []
         self.excluded: set[str] = set()
         self.named: set[str] = set()
         self.folders: list[str] = []
@@ -125,6 +137,7 @@ class Finder:
         self._note = note
         self._exclude = ExcludePatterns(exclude)
         self._warns_of_patterns = warns_of_patterns
+        self._keeps_results = keeps_results
         self._visited: set[str] = set()
         self._named_keys: list[str] = []
 
@@ -167,7 +180,7 @@ class Finder:
         self.base = os.path.commonpath(roots) if roots else ""
         self.named = set(map(source_of, arguments))
         found = [Input(path, source, os.path.relpath(path, self.base), path) for source, path in files.items()]
-        found = self._without_private_keys(found)
+        found = self._without_private_keys(self._without_unpaid_results(found))
         self._named_keys += [item.shown for item in others if not item.is_url and is_private_key(item.location)]
         documents = self._without_other_types(found)
         if self._warns_of_patterns:
@@ -178,6 +191,27 @@ class Finder:
         """Warn of each private key among the inputs that `find` returned."""
         for name in self._named_keys:
             self._note(key_warning(name))
+
+    def _without_unpaid_results(self, files: Sequence[Input]) -> list[Input]:
+        if self._keeps_results:
+            return list(files)
+        results = UnpaidResults(self._manifest)
+        kept = []
+        for item in files:
+            try:
+                is_result = results.includes(item.location)
+            except StoreUnavailable as error:
+                self.unreadable.append(item.location)
+                self._fail(item.shown, str(error))
+                continue
+            if is_result:
+                self.unpaid_results.append(item.location)
+                self.excluded.add(item.source)
+            else:
+                kept.append(item)
+        for note in results.describe():
+            self._note(note)
+        return kept
 
     def _without_private_keys(self, files: Sequence[Input]) -> list[Input]:
         kept = []

@@ -1,12 +1,14 @@
 """The record, kept in the output folder, of each input's job and of the files written for it."""
 
 import contextlib
+import fcntl
 import hashlib
 import json
 import os
 import posixpath
 import shutil
 import sqlite3
+import tempfile
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import asdict, dataclass, field, replace
@@ -29,6 +31,8 @@ from parsegate.cli.parse.record.unreported_changes import UnreportedChanges
 from parsegate.runtime.data_folder import wait_for_lock
 
 STATE_FOLDER: Final = ".parsegate"
+_DATABASE: Final = "manifest.db"
+_LOCK: Final = "lock"
 KEPT_FOLDER: Final = f"{STATE_FOLDER}/kept"
 """Has the paid results that a run is about to replace. Each is an entry whose source starts with `KEPT_SOURCE`."""
 KEPT_SOURCE: Final = "kept:"
@@ -383,9 +387,15 @@ class Manifest:
 
     def is_output(self, path: Path) -> bool:
         """Whether an absolute path without symbolic links is one that results were written to."""
-        if not path.is_relative_to(self.folder):
-            return False
-        return bool(self.hashes(os.fsencode(path.relative_to(self.folder)).decode(errors="replace")))
+        return path.is_relative_to(self.folder) and self.was_written(str(path.relative_to(self.folder)))
+
+    def was_written(self, path: str) -> bool:
+        """Whether a result was written to a path within the folder. The path need not be valid Unicode."""
+        return bool(self.hashes(os.fsencode(path).decode(errors="replace")))
+
+    def unpaid_files(self) -> set[str]:
+        """Return the paths that results were written to, except those of the entries' paid results."""
+        return _unpaid_files(self._run)
 
     def close(self) -> None:
         with self._lock:
@@ -415,9 +425,9 @@ def open_manifest(folder: Path, note: Callable[[str], None], *, dry_run: bool = 
     with contextlib.ExitStack() as stack:
         with _reporting_errors(folder):
             state.mkdir(parents=True, exist_ok=True)
-            lock = stack.enter_context((state / "lock").open("a"))
+            lock = stack.enter_context((state / _LOCK).open("a"))
             wait_for_lock(lock, lambda: note(f"Waiting for another 'parsegate parse' that writes to {folder}."))
-            database = sqlite3.connect(state / "manifest.db", isolation_level=None, check_same_thread=False)
+            database = sqlite3.connect(state / _DATABASE, isolation_level=None, check_same_thread=False)
             with contextlib.ExitStack() as on_error:
                 on_error.callback(database.close)
                 # WAL then needs no shared memory, which network file systems lack.
@@ -437,6 +447,52 @@ def open_manifest(folder: Path, note: Callable[[str], None], *, dry_run: bool = 
             manifest.scratch.mkdir(exist_ok=True)
         stack.callback(shutil.rmtree, manifest.scratch, ignore_errors=True)
         yield manifest
+
+
+def read_unpaid_files(folder: Path) -> set[str]:
+    """Return `Manifest.unpaid_files` of another run's output folder, without waiting for it or writing to it.
+
+    Raises:
+        StoreUnavailable: the record is busy or unreadable.
+    """
+    try:
+        with _copy_of_record(folder / STATE_FOLDER) as database:
+            if database is None:
+                return set()
+            [version] = database.execute("PRAGMA user_version").fetchone()
+            if version > VERSION:
+                raise StoreUnavailable(f"A newer Parsegate wrote {folder}. Upgrade to read its record.")
+            return _unpaid_files(lambda statement: database.execute(statement).fetchall())
+    except BlockingIOError:
+        raise StoreUnavailable(f"Another command is using {folder}. Run this again when that has ended.") from None
+    except (OSError, sqlite3.Error, ValueError, TypeError) as error:
+        cause = error.strerror if isinstance(error, OSError) else error
+        raise StoreUnavailable(f"The record in {folder / STATE_FOLDER} cannot be read: {cause}.") from error
+
+
+@contextlib.contextmanager
+def _copy_of_record(state: Path) -> Iterator[sqlite3.Connection | None]:
+    """Open a copy of a record, if there is one. SQLite writes beside a database in WAL mode even to read it."""
+    with tempfile.TemporaryDirectory(prefix="parsegate-record-") as scratch:
+        with contextlib.ExitStack() as held:
+            with contextlib.suppress(FileNotFoundError):  # A backup may lack the lock.
+                fcntl.flock(held.enter_context((state / _LOCK).open()), fcntl.LOCK_SH | fcntl.LOCK_NB)
+            for name in (_DATABASE, f"{_DATABASE}-wal"):
+                with contextlib.suppress(FileNotFoundError):
+                    shutil.copyfile(state / name, Path(scratch, name))
+        copy = Path(scratch, _DATABASE)
+        if not copy.exists():
+            yield None
+            return
+        with contextlib.closing(sqlite3.connect(copy)) as database:
+            yield database
+
+
+def _unpaid_files(run: Callable[[str], list[Any]]) -> set[str]:
+    """A file that an entry's earlier job wrote counts as unpaid. Every version of the record has these columns."""
+    entries = (Entry.from_json(text) for (text,) in run("SELECT entry FROM entries"))
+    paid = {path for entry in entries if entry.is_paid for paths in entry.outputs.values() for path in paths}
+    return {path for (path,) in run("SELECT path FROM files")} - paid
 
 
 @contextlib.contextmanager

@@ -28,6 +28,11 @@ _SUFFIXES: Final = (*FORMATS.values(), FILES_SUFFIX)
 _UNSAFE: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\\\ud800-\udfff]|^\.")
 
 
+def may_name_result(path: str) -> bool:
+    """Whether a run could have written a file at this path within an output folder."""
+    return path.endswith(tuple(FORMATS.values())) or f"{FILES_SUFFIX}/" in path
+
+
 class Namer:
     """Gives out names. A name reserves the paths of all formats, so that one can be added later.
 

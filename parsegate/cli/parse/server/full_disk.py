@@ -8,7 +8,7 @@ from typing import Final
 
 from domain.config.storage_quotas import MIN_FREE_BYTES
 from domain.config.trial_locations import sqlite_path
-from domain.errors import ParserUnavailable, StoreUnavailable
+from domain.errors import ParserUnavailable, RestartNeeded, StoreUnavailable
 from domain.settings import Settings
 from models.db.locations import configured_store_url, database_url
 from parsegate.cli.formatting import sentence
@@ -18,11 +18,20 @@ lazy from models.storage.write_check import find_write_problem, refuses_uploads
 
 ASK_DOCTOR: Final = "For more, run 'parsegate doctor' with the server's settings."
 RESUME: Final = "Once that is fixed, run the same command to resume; nothing is paid twice."
+RESUME_AFTER_RESTART: Final = (
+    "Restart the server if one is running, and run the same command to resume; nothing is paid twice."
+)
+_ENDING_REASONS: Final = (StoreUnavailable.reason, ParserUnavailable.reason, RestartNeeded.reason)
 
 
 def is_store_error(error: Exception) -> bool:
     """Whether the server reported its database, file store or parser as unavailable, also after retries."""
-    return isinstance(error, APIError) and error.code in (StoreUnavailable.reason, ParserUnavailable.reason)
+    return isinstance(error, APIError) and error.code in _ENDING_REASONS
+
+
+def restart_error() -> ParserUnavailable:
+    """Return the error that ends a run whose server needs a restart."""
+    return ParserUnavailable(f"{RestartNeeded()} {RESUME_AFTER_RESTART}", reason=RestartNeeded.reason)
 
 
 def check_disks(settings: Settings) -> None:
@@ -47,6 +56,8 @@ def naming_full_disks(settings: Settings) -> Iterator[None]:
     except APIError as error:
         if not is_store_error(error):
             raise
+        if error.code == RestartNeeded.reason:
+            raise restart_error() from error
         if error.code == ParserUnavailable.reason:
             cause = _describe_disks(_find_full_disks(settings)) or "Its machine may be too busy, or short of memory."
             raise ParserUnavailable(f"The server cannot start a local parser. {cause} {ASK_DOCTOR} {RESUME}") from error
