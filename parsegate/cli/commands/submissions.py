@@ -16,7 +16,6 @@ from domain.job.non_documents import NON_DOCUMENT_WARNING
 from domain.settings import Mode, Settings, read_settings
 from parsegate.cli.commands.money import show_quote
 from parsegate.cli.connection import uses_server_of_data_dir
-from parsegate.cli.formatting import pluralize
 from parsegate.cli.local_memory import notes
 from parsegate.cli.local_memory.choices import Choices
 from parsegate.cli.local_memory.data_directories import pass_on_choice, pass_on_tag
@@ -32,6 +31,7 @@ lazy from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
 lazy from parsegate.cli.parse.inputs.finder import Input
 lazy from parsegate.cli.parse.inputs.unpaid_results import UnpaidResults
 lazy from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
+lazy from parsegate.cli.parse.jobs.marked_copies import refuse_marked_copy
 lazy from parsegate.cli.parse.plan.fingerprints import Fingerprints
 lazy from parsegate.cli.parse.plan.planner import Task
 lazy from parsegate.cli.parse.pricing.quote import check_fields, is_routed, price_plan
@@ -107,7 +107,10 @@ def plan_submissions(
     by_path = dict(zip(files, named, strict=True))
     _check_marks(by_path, places)
     known = choices.find(named)
-    _tag_placed(named, places, choices, known, shared)
+    placed = places.find(named)
+    _tag_placed(placed, places, choices, known, shared)
+    for note in notes.describe_tagged((placed.get(file, ()) for file in named if file.content in known.tagged), "file"):
+        _note(note)
     untagged = [file for file in named if file.content not in known.tagged]
     chosen = [file for file in untagged if mode.is_local_by_choice or file.content in known.kept_local]
     choices.remember(chosen, mode, repeated=set(chosen) if "document_id" in fields else ())
@@ -115,9 +118,8 @@ def plan_submissions(
         _spread_choice(chosen, choices, settings, given)
     submissions = _with_own_fields(zip(files, hashes, strict=True), shared, mode, known)
     billable = [(one.path, sha256) for one, sha256 in zip(submissions, hashes, strict=True) if not one.stays_local]
-    if not mode.is_local:
-        marked = [(path, sha256) for path, sha256 in billable if sha256 in places.only_marked]
-        _check_marked_copies(client, marked, shared)
+    if not mode.is_local and placed:
+        _check_marked_copies(client, places, billable, shared)
     if billable and not mode.is_local and uses_server_of_data_dir(settings):
         price = partial(_price, client, billable, shared)
         keep_to_own_budget(client, settings, price, partial(click.echo, err=True), dry_run=dry_run)
@@ -159,11 +161,12 @@ def _check_marks(files: Mapping[Path, File], places: Places) -> None:
             raise RequestRejected(printable(f"{path}: {problems[file]} Nothing was submitted."))
 
 
-def _check_marked_copies(client: Client, files: Sequence[tuple[Path, str]], fields: Mapping[str, Any]) -> None:
-    """A place does not tag what a paid run has parsed. With a mark, such a file gets only a result that is free."""
-    for path, sha256 in files:
-        if not _price(client, [(path, sha256)], fields, with_routing=True).is_free:
-            raise RequestRejected(printable(f"{path}: {notes.MARKED_COPY} Nothing was submitted."))
+def _check_marked_copies(
+    client: Client, places: Places, files: Iterable[tuple[Path, str]], fields: Mapping[str, Any]
+) -> None:
+    for task, decision in _as_plan(files, fields, check_fields(client, fields)).items():
+        if problem := refuse_marked_copy(places, client, task, decision, fields):
+            raise RequestRejected(printable(f"{task.input.shown}: {problem} Nothing was submitted."))
 
 
 def _note_places(places: Places, home: HomeLog) -> None:
@@ -174,10 +177,10 @@ def _note_places(places: Places, home: HomeLog) -> None:
 
 
 def _tag_placed(
-    files: Sequence[File], places: Places, choices: Choices, known: KnownFiles, fields: Mapping[str, Any]
+    placed: Iterable[File], places: Places, choices: Choices, known: KnownFiles, fields: Mapping[str, Any]
 ) -> None:
     """Add the files to which a place gives the tag to those that are `known` to have it."""
-    contents = {file.content for file in places.find(files)} - known.tagged.keys()
+    contents = {file.content for file in placed} - known.tagged.keys()
     for note in (*notes.describe_changes(places), *notes.describe_unmarked(places)):
         _note(note)
     if not contents:
@@ -206,6 +209,12 @@ def _price(
 ) -> PlanPrice:
     """Price the files, each given with its hash, as ``parse`` would."""
     sample = check_fields(client, fields)
+    return price_plan(client, _as_plan(files, fields, sample), fields, sample, with_routing)
+
+
+def _as_plan(
+    files: Iterable[tuple[Path, str]], fields: Mapping[str, Any], sample: Mapping[str, Any]
+) -> dict[Task, Decision]:
     decisions = {}
     for path, sha256 in files:
         name = click.format_filename(path.name)
@@ -214,7 +223,7 @@ def _price(
         stat = path.stat()
         task = Task(item, Entry(name, item.source, name), (stat.st_size, stat.st_mtime_ns), fingerprints)
         decisions[task] = Decision(Action.SUBMIT, Reason.NO_JOB)
-    return price_plan(client, decisions, fields, sample, with_routing)
+    return decisions
 
 
 def _note_non_documents(files: Sequence[Path]) -> None:
@@ -236,9 +245,6 @@ def _with_own_fields(
         if restriction is None and mode.has_upload_flag:
             own["upload_local"] = True
         submissions.append(FileSubmission(path, own))
-    if tagged := restrictions[Restriction.TAG]:
-        number = pluralize(tagged, "file")
-        click.echo(f"Not sent to LlamaParse, because of an earlier tag local-only: {number}.", err=True)
     if (kept := restrictions[Restriction.CHOICE]) and not mode.is_local_by_choice:
         _note(notes.describe_kept(kept))
     return submissions

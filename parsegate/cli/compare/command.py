@@ -29,7 +29,6 @@ from parsegate.cli.parse.inputs.finder import OTHER_TYPE, PRIVATE_KEY, Finder, I
 from parsegate.cli.parse.inputs.unpaid_results import UNPAID_RESULT
 from parsegate.cli.parse.jobs.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.jobs.interruption import stopping_like_ctrl_c
-from parsegate.cli.parse.kept_local.local_only import describe_deletion
 from parsegate.cli.parse.kept_local.run_memory import OpenMemory, RunMemory
 from parsegate.cli.parse.plan.planner import Plan, read_input
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
@@ -234,15 +233,15 @@ class _Steps:
         places = {contents[item]: placed[item] for item in placed if item in contents}
         local = [item for item, content in contents.items() if content in places or known.restriction_of(content)]
         for item in local:
-            steps = [notes.advise_removal(places[contents[item]])] if contents[item] in places else []
-            if job_ids := known.tagged.get(contents[item]):
-                steps.append(describe_deletion(job_ids, server))
-            reason = "It is local-only." if steps else "Local mode was chosen for it."
-            advice = "buy it with 'parsegate parse --upload-local'"
-            if steps:
-                advice = f"{', '.join(steps)}, and {advice}"
+            if contents[item] in places or contents[item] in known.tagged:
+                folder = notes.name_marked_folder(places.get(contents[item], ()))
+                reason = "It is local-only." if folder is None else f"The folder {folder} is marked local-only."
+                advice = ""
+            else:
+                reason = "Local mode was chosen for it."
+                advice = " To lift that, buy it with 'parsegate parse --upload-local'."
             self.skipped[item.shown] = reason
-            self.console.note(f"skipped   {item.shown}: {reason} To lift that, {advice}.")
+            self.console.note(f"skipped   {item.shown}: {reason}{advice}")
         if len(local) == len(inputs):
             raise RequestRejected("Every document stays local, so there is nothing to compare.")
         return [item for item in inputs if item.shown not in self.skipped]

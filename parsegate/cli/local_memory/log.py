@@ -79,6 +79,11 @@ class Place:
     inodes: list[Inode] = field(default_factory=list)
 
     @property
+    def is_mark(self) -> bool:
+        """Whether a mark makes it. Such a place has no time, because no log has it."""
+        return not self.time_ns
+
+    @property
     def has_left(self) -> bool:
         """Whether this is only the former path of a folder."""
         return self.has_moved and not os.path.isdir(self.path)

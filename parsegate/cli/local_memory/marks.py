@@ -1,15 +1,19 @@
-"""The file ``.local-only``, which makes a place of its folder for every user, and travels with the folder."""
+"""The file ``.local-only``, which makes a place of its folder for every user, and travels with the folder.
 
+Projects keep their unshared files in a directory of that name. It marks itself, and not its parent.
+"""
+
+import errno
 import os
 import stat
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from parsegate.cli.local_memory.files import File
 
 MARK: Final = ".local-only"
 EXPLANATION: Final = (
-    "Parsegate uploads nothing from this folder or its subfolders while this file exists. "
+    "Parsegate's commands keep the files in this folder and its subfolders local while this file exists. "
     "To end that, run 'parsegate local remove' with this folder.\n"
 )
 _SHARED_TEMPORARY: Final = stat.S_ISVTX | stat.S_IWOTH
@@ -32,17 +36,37 @@ class Marks:
         if folder not in self._found:
             parent = os.path.dirname(folder)
             further_up = () if parent == folder else self.at_or_above(parent)
-            self._found[folder] = (folder, *further_up) if has_mark(folder) else further_up
+            is_private = is_named_like_mark(folder) or has_mark(folder)
+            self._found[folder] = (folder, *further_up) if is_private else further_up
         return self._found[folder]
 
 
 def has_mark(folder: str) -> bool:
     """Whether a folder has a mark that binds this user. Raises `OSError` if that cannot be told."""
+    path = os.path.join(folder, MARK)
     try:
-        owner = os.lstat(os.path.join(folder, MARK)).st_uid
+        owner = os.lstat(path).st_uid
     except FileNotFoundError, NotADirectoryError:
         return False
+    if os.path.isdir(path):
+        return False
     return not is_shared_temporary(folder) or owner == os.geteuid()
+
+
+def is_named_like_mark(folder: str) -> bool:
+    """Whether a folder's own name marks it."""
+    return os.path.basename(folder) == MARK
+
+
+def find_marks_below(top: str, on_error: Callable[[OSError], None]) -> Iterator[str]:
+    """Yield the marked folders at or below one. This follows no links."""
+    for folder, subfolders, names in os.walk(top, onerror=on_error):
+        subfolders.sort()
+        try:
+            if is_named_like_mark(folder) or (MARK in names and has_mark(folder)):
+                yield folder
+        except OSError as error:
+            on_error(error)
 
 
 def is_shared_temporary(folder: str) -> bool:
@@ -62,7 +86,10 @@ def write_mark(folder: str) -> None:
     """Give a folder a mark, unless it has one. Raises `OSError`."""
     if has_mark(folder):
         return
-    with open(os.path.join(folder, MARK), "x") as file:
+    path = os.path.join(folder, MARK)
+    if os.path.isdir(path):
+        raise IsADirectoryError(errno.EISDIR, "A directory has that name", path)
+    with open(path, "x") as file:
         file.write(EXPLANATION)
 
 

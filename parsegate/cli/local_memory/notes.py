@@ -2,21 +2,19 @@
 
 import os
 import shlex
-from collections.abc import Collection, Iterator, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final
 
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.local_memory.log import Place
+from parsegate.cli.local_memory.marks import is_named_like_mark
 from parsegate.cli.local_memory.places import Places
 
 MAX_NAMED_PLACES: Final = 3
 """More paths would make the advice too long to read."""
 NEW_FILES: Final = "New files are not covered. To keep a whole folder local, run 'parsegate local add' with it."
 HAS_BECOME_LOCAL: Final = "It was made local after this command began, so it is not uploaded. Run the command again."
-MARKED_COPY: Final = (
-    "It is in a marked folder, so it is not uploaded again, and its paid result does not serve this request. "
-    "To end this failure, run 'parsegate local add' with it, which keeps it and its copies local."
-)
 UPLOADED: Final = "It was uploaded to LlamaParse before, or its upload had begun. The tag does not undo that."
 NO_HOME: Final = "Parsegate cannot write to the home directory, or to XDG_STATE_HOME if that is set."
 
@@ -29,12 +27,29 @@ def describe_choice(number: int, *, covers_edits: bool) -> str:
 
 
 def describe_paid(number: int) -> str:
-    """Say that a choice does not cover the files of a folder that already have a paid result."""
+    """Warn that a choice does not cover the files of a folder that already have a paid result."""
     files, them = _count(number)
     return (
-        f"LlamaParse has already parsed {files}, so a paid run uploads {them} again after an edit. "
-        "To prevent that for a file, name it with --mode local."
+        f"warning   LlamaParse has already parsed {files}, so a paid run still uploads {them} after an edit. "
+        f"To keep {them} private, run 'parsegate local add' with the folder."
     )
+
+
+def describe_tagged(files: Iterable[Sequence[Place]], noun: str) -> Iterator[str]:
+    """Count the files that stayed local by the tag, with a line for each marked folder. Each is given by its places."""
+    counts = Counter(_why_tagged(places) for places in files)
+    for reason, number in sorted(counts.items()):
+        yield f"Not sent to LlamaParse, because {reason}: {pluralize(number, noun)}."
+
+
+def name_marked_folder(places: Iterable[Place]) -> str | None:
+    """Name the nearest of a file's places that is a marked folder, if there is one."""
+    return next((shorten(place.path) for place in places if place.is_mark), None)
+
+
+def _why_tagged(places: Sequence[Place]) -> str:
+    folder = name_marked_folder(places)
+    return "of an earlier tag local-only" if folder is None else f"the folder {folder} is marked local-only"
 
 
 def describe_kept(number: int) -> str:
@@ -84,7 +99,11 @@ def describe_unmarked(places: Places) -> Iterator[str]:
 
 
 def advise_removal(places: Collection[Place]) -> str:
-    return _advise("remove", places)
+    by_name = [place for place in places if place.is_mark and is_named_like_mark(place.path)]
+    steps = [f"rename {path}" for path in _show(by_name)]
+    if others := [place for place in places if not place.is_mark or not is_named_like_mark(place.path)]:
+        steps.append(_advise("remove", others))
+    return ", ".join(steps)
 
 
 def shorten(path: str) -> str:
@@ -97,7 +116,7 @@ def shorten(path: str) -> str:
 
 def _advise(command: str, places: Collection[Place]) -> str:
     shown = _show(places)
-    are_all_listed = len(_show([place for place in places if place.time_ns])) == len(shown)
+    are_all_listed = len(_show([place for place in places if not place.is_mark])) == len(shown)
     if len(shown) > MAX_NAMED_PLACES and are_all_listed:
         return f"run 'parsegate local {command}' with the paths that 'parsegate local list' shows"
     return f"run 'parsegate local {command} {shlex.join(shown)}'"

@@ -318,7 +318,7 @@ def time_after(places: Iterable[Place], now_ns: int) -> int:
 
 
 def marked_place(folder: str) -> Place:
-    """The place that a mark makes. It has no time, because no log has it."""
+    """The place that a mark makes."""
     return Place(folder, os.path.realpath(folder), is_folder=True, is_on=True, time_ns=0)
 
 

@@ -104,8 +104,9 @@ def parse(
     command again to resume, or to parse only what has changed. If no server is configured or running, one runs until
     the command ends. The exit status is 1 if a document failed, lacks pages or is waiting for budget or credits.
 
-    A file that you parse with --mode local stays local, also when you edit it, until you parse it with --upload-local
-    or --mode real. Nothing is uploaded from a folder that 'parsegate local add' has marked, and no flag lifts that.
+    To keep files private, run 'parsegate local add' with their folder. No flag lifts that. A file that you parse with
+    --mode local stays local until you parse it with --upload-local or --mode real. So do its edits, unless it is one of
+    a folder's files that are already paid for.
 
     Ctrl-C cancels the jobs that are not sent yet. Without -o, one document's result goes to standard output and
     everything else to standard error.

@@ -3,6 +3,7 @@
 import errno
 import json
 import os
+import re
 import shutil
 from pathlib import Path
 
@@ -60,6 +61,141 @@ def test_a_file_at_any_depth_stays_local(hr, command):
 
     hr.assert_nothing_was_sent()
     assert all(job["tags"] == ["local-only"] for job in hr.jobs())
+
+
+@pytest.mark.parametrize("command", [("parse", "in/hr", "-o", "out"), ("submit", "in/hr/link.pdf")], ids=str)
+def test_a_link_in_a_marked_folder_stays_local_wherever_it_leads(hr, command):
+    write("elsewhere/a.pdf")
+    Path("in/hr/link.pdf").symlink_to("../../elsewhere/a.pdf")
+
+    hr.command(*command)
+
+    hr.assert_nothing_was_sent()
+
+
+def test_a_directory_with_the_marks_name_keeps_only_its_own_files_local(site):
+    public = write("in/a.pdf")
+    write("in/.local-only/drafts/b.pdf")
+
+    output = site.command("parse", "in", "in/.local-only", "-o", "out", "--upload-local").output
+
+    site.assert_bought(public)
+    assert "rename in/.local-only" in output
+    site.command("local", "remove", "in/.local-only", status=1)
+
+
+def test_a_project_with_such_a_directory_can_still_be_added(site):
+    write("in/.local-only/b.pdf")
+    assert "A directory has that name" in site.command("local", "add", "in").output
+    write("in/a.pdf")
+
+    site.parse("--upload-local")
+
+    site.assert_nothing_was_sent()
+
+
+@pytest.mark.parametrize(
+    ("command", "explains"),
+    [
+        (("parse", "in", "-o", "out"), False),
+        (("parse", "in", "-o", "out", "--upload-local"), True),
+        (("parse", "in", "-o", "out", "--upload-local", "--dry-run"), True),
+        (("submit", "in/hr/a.pdf"), False),
+        (("compare", "in", "--dry-run"), False),
+    ],
+    ids=str,
+)
+def test_every_run_names_the_marked_folder_and_only_the_flag_says_how_to_lift_it(hr, command, explains):
+    output = hr.command(*command, status=None).output
+
+    assert "folder in/hr is marked" in output
+    assert "earlier tag" not in output
+    assert ("local remove" in output) == explains
+
+
+@pytest.mark.parametrize(
+    ("path", "marked"),
+    [
+        (".", ["in/hr", "in/hr/pay", "legal/.local-only"]),
+        ("in/hr/a.pdf", ["in/hr"]),
+        ("link", ["in/hr", "in/hr/pay"]),
+        ("sales", []),
+    ],
+)
+def test_the_list_of_a_path_has_the_marks_at_above_and_below_it(hr, path, marked):
+    for folder in ("in/hr/pay", "legal/.local-only", "sales"):
+        Path(folder).mkdir(parents=True)
+    hr.command("local", "add", "in/hr/pay")
+    Path("link").symlink_to("in/hr/pay")
+
+    response = json.loads(hr.command("local", "list", path, "--json").stdout)
+
+    assert sorted(os.path.relpath(os.path.realpath(one)) for one in response["marks"]) == marked
+    assert len(response["items"]) == ("in/hr/pay" in marked)
+    assert hr.command("local", "list", path).stdout.count("marked") == len(marked)
+
+
+def test_a_preview_of_paid_files_warns_of_their_edits_and_its_advice_holds(site):
+    content = write("in/a.pdf")
+    site.parse()
+
+    [warning] = [line for line in site.parse("--mode=local").output.splitlines() if line.startswith("warning")]
+
+    assert "parsegate local add" in warning
+    assert is_paid("out/a.md")
+    site.command("local", "add", "in")
+    write("in/a.pdf")
+    site.parse()
+    site.assert_bought(content)
+
+
+@pytest.mark.parametrize("command", [("parse", "in", "-o", "out"), ("submit", "in/hr/a.pdf", "in/b.pdf")], ids=str)
+@pytest.mark.parametrize("edit", [write, lambda path: Path(path).write_bytes(b"")], ids=["edited", "emptied"])
+def test_adding_a_folder_cancels_the_waiting_job_of_an_earlier_version(own_site, command, edit):
+    write("in/hr/a.pdf")
+    public = write("in/b.pdf")
+    with own_site.budget(0):
+        own_site.command(*command, status=None)
+        edit("in/hr/a.pdf")
+        own_site.command("local", "add", "in/hr")
+
+    own_site.assert_bought(public)
+
+
+@pytest.mark.parametrize("owner", [{"tenant": "customer"}, {"user_id": "customer"}], ids=str)
+def test_a_customers_job_with_the_same_name_is_only_named(own_site, owner):
+    theirs = write("a.pdf")
+    write("in/hr/a.pdf")
+    with own_site.budget(0):
+        job_id = own_site.post("a.pdf", **owner).json()["job_id"]
+        assert f"jobs cancel --unsent {job_id}" in own_site.command("local", "add", "in/hr").output
+
+    own_site.assert_bought(theirs)
+
+
+@pytest.mark.parametrize("is_followed", [False, True])
+def test_on_a_teams_server_the_command_that_cancels_a_namesake_is_printed(site, is_followed):
+    earlier = write("in/hr/a.pdf")
+    with site.budget(0):
+        site.parse(status=1)
+        write("in/hr/a.pdf")
+        [advice] = re.findall(r"'parsegate (jobs cancel [^']*)'", site.command("local", "add", "in/hr").output)
+        if is_followed:
+            site.command(*advice.split())
+
+    site.assert_bought(*[earlier] * (not is_followed))
+
+
+def test_the_cancelled_job_of_a_public_namesake_is_bought_once_by_the_next_run(own_site):
+    public = write("in/a.pdf")
+    write("hr/a.pdf")
+    with own_site.budget(0):
+        own_site.parse(status=1)
+        own_site.command("local", "add", "hr")
+
+    own_site.parse()
+
+    own_site.assert_bought(public)
 
 
 def test_a_run_never_remembers_a_mark(hr):

@@ -75,7 +75,7 @@ def test_jobs_wait_while_another_version_is_installed(site, upgrade):
         site.run_one_round()
 
     assert site.uploads == []
-    assert {job["message"] for job in site.jobs()} == {str(RestartNeeded())}
+    assert {job["filename"]: job["message"] for job in site.jobs()} == dict.fromkeys(files, str(RestartNeeded()))
     quote = site.http.post("/v1/quote", files={"file": ("a.pdf", mixed_pdf("p"))})
     assert (quote.status_code, quote.json()["detail"]) == (503, str(RestartNeeded()))
     undo()

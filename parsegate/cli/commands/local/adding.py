@@ -1,8 +1,9 @@
 """``parsegate local add``."""
 
 import os
-from collections.abc import Callable, Mapping, Sequence, Set
+from collections.abc import Mapping, Sequence, Set
 from contextlib import suppress
+from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
@@ -30,9 +31,9 @@ from parsegate.cli.local_mode import read_status
 from parsegate.cli.tables import printable
 from parsegate_client import Client
 from parsegate_client import ParsegateError as ClientError
-lazy from parsegate.cli.parse.inputs.finder import Finder
+lazy from parsegate.cli.parse.inputs.finder import Finder, Input
 lazy from parsegate.cli.parse.jobs.cancelling import unfinished_jobs
-lazy from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
+lazy from parsegate.cli.parse.jobs.chosen_files import cancel_earlier_versions, cancel_uploads
 lazy from parsegate.cli.parse.plan.planner import read_input
 lazy from parsegate.cli.parse.results.writer import FileFailed
 
@@ -46,11 +47,12 @@ PAID_BEFORE: Final = (
 def add_places(paths: Sequence[str]) -> None:
     """Keep a folder local, with whatever is saved there later.
 
-    This puts a file named .local-only into the folder. That mark binds every user, and travels with the folder when it
-    is renamed, copied or restored. A single file gets no mark, so only your own commands remember it.
+    This puts a file named .local-only into the folder. That mark binds every user's commands, and travels with the
+    folder when it is renamed, copied or restored. A single file gets no mark, so only your own commands remember it.
 
-    Nothing is parsed. Waiting jobs for the files no longer upload them, and their copies stay local too, unless
-    LlamaParse has already parsed them.
+    Nothing is parsed. Your waiting jobs for the files no longer upload them, and their copies stay local too, unless
+    LlamaParse has already parsed them. A waiting job with the name of one of the files may have an earlier version, so
+    it is cancelled, or named if it could be someone else's.
 
     Example: parsegate local add drive/hr
     """
@@ -70,14 +72,16 @@ def add_places(paths: Sequence[str]) -> None:
     if is_kept:
         click.echo(printable(f"To end that, {notes.advise_removal(places.made)}."))
     settings = read_settings()
-    files = _read_files(paths, settings)
+    inputs = _find_files(paths, settings)
+    files = _read_files(inputs)
     places.cover_copies(places.find(files.values(), folders))
     places.note_contents(set(files.values()))
     names = {file.content: name for name, file in files.items()}
     list_at_home(home, names)
     named_paths = {file.paths for file in named.values()}
     below_marks = places.only_marked - {file.content for file in files.values() if file.paths in named_paths}
-    has_stopped_jobs = not names or _stop_uploads(settings, partial(_protect, names, below_marks))
+    protection = _Protection(names, below_marks, {item.filename for item in inputs})
+    has_stopped_jobs = not inputs or _stop_uploads(settings, protection)
     if not is_kept or not has_stopped_jobs:
         raise click.exceptions.Exit(1)
 
@@ -96,7 +100,7 @@ def _write_marks(folders: Sequence[str]) -> dict[str, OSError]:
 def _describe(path: str, problem: OSError | None, *, is_remembered: bool) -> None:
     """Say how far the protection of one path reaches."""
     if os.path.isdir(path) and problem is None:
-        reach = f"Nothing in it is uploaded, by any user, while it has {MARK}."
+        reach = f"From now on, every user's commands keep its files local, while it has {MARK}."
         if is_shared_temporary(path):
             reach = (
                 "Every user can write there, so the mark binds only you. To bind others, use a subfolder of your own."
@@ -113,68 +117,94 @@ def _describe(path: str, problem: OSError | None, *, is_remembered: bool) -> Non
         _note(f"failed    {path}: {cause} {notes.NO_HOME} So its new and edited files can be uploaded.")
 
 
-def _read_files(paths: Sequence[str], settings: Settings) -> dict[str, File]:
-    """Hash the files that a run with the tag would find. An empty or unreadable one has no content to protect."""
+def _find_files(paths: Sequence[str], settings: Settings) -> list[Input]:
+    """Find the files that a run with the tag would find, with the keys and results that it leaves out."""
+    finder = Finder(None, settings.data_dir, _warn_of_unread, lambda _: None, keeps_results=True)
+    # An absolute path is never taken for standard input or a URL.
+    documents = finder.find([os.path.join(os.getcwd(), path) for path in paths])
+    return [*documents, *finder.key_inputs]
 
-    def warn(name: str, problem: str) -> None:
-        _note(f"warning   {name}: {problem} So its copies and waiting jobs are not covered.")
 
-    finder = Finder(None, settings.data_dir, warn, lambda _: None, keeps_results=True)
+def _read_files(inputs: Sequence[Input]) -> dict[str, File]:
+    """Hash the files. An empty or unreadable one has no content to protect."""
     spelling = Spelling()
     files = {}
-    # An absolute path is never taken for standard input or a URL.
-    for item in (*finder.find([os.path.join(os.getcwd(), path) for path in paths]), *finder.key_inputs):
+    for item in inputs:
         name = notes.shorten(item.location)
         try:
             files[name] = File(read_input(item).content, spelling.paths_of(item.location))
         except FileFailed as error:
             with suppress(OSError):
                 if os.path.getsize(item.location) > 0:
-                    warn(name, str(error))
+                    _warn_of_unread(name, str(error))
     return files
 
 
-def _stop_uploads(settings: Settings, protect: Callable[[Client, Note], None]) -> bool:
-    """Call `protect` for each of the user's servers. Return whether that worked for the command's own."""
+def _warn_of_unread(name: str, problem: str) -> None:
+    _note(f"warning   {name}: {problem} So its copies and waiting jobs are not covered.")
+
+
+@dataclass(frozen=True)
+class _Protection:
+    """What each server must keep from the provider.
+
+    Args:
+        names: the path to show for each content.
+        below_marks: the contents that only a marked folder covers.
+        filenames: of all files, also of the empty and the unreadable ones.
+    """
+
+    names: Mapping[str, str]
+    below_marks: Set[str]
+    filenames: Set[str]
+
+    def apply(self, client: Client, note: Note, *, is_own_installation: bool) -> None:
+        self._tag(client, note)
+        cancel_earlier_versions(client, self.filenames, self.names, note, is_own_installation=is_own_installation)
+
+    def _tag(self, client: Client, note: Note) -> None:
+        """Tag the files' documents.
+
+        A paid file below a mark gets no tag. It may be a copy of a public file, whose later versions a tag would keep
+        local for good, and the mark alone prevents another upload.
+        """
+        names = self.names
+        server = ServerChoices(client)
+        server.ask_for_results(self.below_marks)
+        documents = tag_files(names.keys() - server.bought, client, note)
+        waiting = (job for job in (unfinished_jobs(client) if server.bought else ()) if not job.stays_local)
+        cancel_uploads(client, [job.job_id for job in waiting if job.raw_sha256 in server.bought], note)
+        if read_status(client)["simulator"]:
+            return
+        uploaded = {document["sha256"] for document in documents if document["was_uploaded"]} & names.keys()
+        for content in sorted(uploaded | server.bought, key=names.__getitem__):
+            note(f"warning   {names[content]}: {PAID_BEFORE if content in server.bought else notes.UPLOADED}")
+
+
+def _stop_uploads(settings: Settings, protection: _Protection) -> bool:
+    """Apply the protection on each of the user's servers. Return whether that worked for the command's own."""
     is_done = True
     try:
-        _tell_own_server(settings, protect)
+        _tell_own_server(settings, protection)
     except (ParsegateError, ClientError) as error:
         cause = sentence(describe_error(error) if isinstance(error, ClientError) else str(error))
         _note(f"warning   Waiting jobs may still upload these files. {cause} Then run this command again.")
         is_done = False
-    tell_other_directories(settings, protect, _note)
+    tell_other_directories(settings, partial(protection.apply, is_own_installation=True), _note)
     return is_done
 
 
-def _tell_own_server(settings: Settings, protect: Callable[[Client, Note], None]) -> None:
+def _tell_own_server(settings: Settings, protection: _Protection) -> None:
+    is_own = is_users_installation(settings)
     if has_server(settings):
         with connect(settings, timeout_s=UPLOAD_TIMEOUT_S) as running:
-            protect(running, _note)
-            hides_live_data = read_status(running)["simulator"] and is_users_installation(settings)
+            protection.apply(running, _note, is_own_installation=is_own)
+            hides_live_data = read_status(running)["simulator"] and is_own
         if not hides_live_data:
             return
     with connecting_to_stored_data(settings) as client:
         if client is not None:
-            protect(client, _note)
-
-
-def _protect(names: Mapping[str, str], below_marks: Set[str], client: Client, note: Note) -> None:
-    """Tag the files' documents, given the name of each content.
-
-    A paid file below a mark gets no tag. It may be a copy of a public file, whose later versions a tag would keep
-    local for good, and the mark alone prevents another upload.
-    """
-    server = ServerChoices(client)
-    server.ask_for_results(below_marks)
-    documents = tag_files(names.keys() - server.bought, client, note)
-    waiting = (job for job in (unfinished_jobs(client) if server.bought else ()) if not job.stays_local)
-    cancel_uploads(client, [job.job_id for job in waiting if job.raw_sha256 in server.bought], note)
-    if read_status(client)["simulator"]:
-        return
-    uploaded = {document["sha256"] for document in documents if document["was_uploaded"]} & names.keys()
-    for content in sorted(uploaded | server.bought, key=names.__getitem__):
-        note(f"warning   {names[content]}: {PAID_BEFORE if content in server.bought else notes.UPLOADED}")
+            protection.apply(client, _note, is_own_installation=is_own)
 
 
 def _note(text: str) -> None:

@@ -14,7 +14,7 @@ from parsegate.cli.commands.local.stored_places import opening_record, output_op
 from parsegate.cli.local_memory.files import Spelling, folder_paths
 from parsegate.cli.local_memory.home import HomeLog
 from parsegate.cli.local_memory.log import Place
-from parsegate.cli.local_memory.marks import MARK, Marks, has_mark
+from parsegate.cli.local_memory.marks import MARK, Marks, find_marks_below, has_mark, is_named_like_mark
 from parsegate.cli.local_memory.notes import NO_HOME, shorten
 from parsegate.cli.local_memory.place_moves import is_within
 from parsegate.cli.local_memory.places import Places, ended, time_after
@@ -111,6 +111,8 @@ def _find_place(path: str, places: Mapping[str, Place], *, is_marked: bool) -> P
         return None
     if place is not None:
         problem = "has moved, and 'parsegate local list' shows where it is now"
+    elif any(map(is_named_like_mark, spellings)):
+        problem = "stays local because of its name. To end that, rename it"
     elif above := next(_places_above(spellings, places), None):
         problem = f"is no place of its own, but a part of {shorten(above)}"
     else:
@@ -136,7 +138,7 @@ def _note_overlaps(paths: Collection[str], remaining: Collection[str]) -> None:
     """Say which places remain below or above the removed `paths`."""
     if any(is_within(other, paths) for other in remaining):
         click.echo("Other places below it remain. See 'parsegate local list'.")
-    marked_below = (folder for path in paths for folder, _, names in os.walk(path) if MARK in names)
+    marked_below = (folder for path in paths for folder in find_marks_below(path, on_error=lambda _: None))
     for folder in sorted(set(marked_below).difference(remaining)):
         click.echo(printable(f"{shorten(folder)} has a mark of its own, and stays local."))
     for folder in dict.fromkeys(_places_above(paths, remaining)):

@@ -17,17 +17,18 @@ from domain.job.local_switch import PROVIDER_MODES
 from domain.job.states import FROM_LOCAL_PARSER
 from domain.result.page_warnings import OCR_WARNING
 from domain.settings import Mode
-from parsegate.cli.local_memory.notes import HAS_BECOME_LOCAL, MARKED_COPY
+from parsegate.cli.local_memory.notes import HAS_BECOME_LOCAL
 from parsegate.cli.local_mode import OVERTAKEN
 from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
 from parsegate.cli.parse.decisions.decision import decide, decide_for_earlier_job, is_redo, needs_another_key
 from parsegate.cli.parse.decisions.facts import Facts, Run
 from parsegate.cli.parse.decisions.outdated_results import OUTDATED_WARNING, RENEWAL_WARNINGS, note_version
 from parsegate.cli.parse.jobs.fetched_urls import check_fetch
+from parsegate.cli.parse.jobs.marked_copies import refuse_marked_copy
 from parsegate.cli.parse.kept_local.run_memory import OpenMemory
 from parsegate.cli.parse.plan.fingerprints import Fingerprints
 from parsegate.cli.parse.plan.planner import Task, file_signature
-from parsegate.cli.parse.pricing.quote import check_fields, is_quoted_as_long_sheet, is_renewal_free, price_plan
+from parsegate.cli.parse.pricing.quote import is_quoted_as_long_sheet, is_renewal_free
 from parsegate.cli.parse.record.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.results.paid_results import find_paid_results, would_lose_pages
 from parsegate.cli.parse.results.writer import FileFailed, Writer
@@ -229,14 +230,7 @@ class Jobs:
             return OVERTAKEN
         if self._memory.has_become_local(task.input):
             return HAS_BECOME_LOCAL
-        is_marked = task.fingerprints.content in self._memory.places.only_marked
-        return MARKED_COPY if is_marked and not self._is_free(task, decision) else None
-
-    def _is_free(self, task: Task, decision: Decision) -> bool:
-        """Whether stored pages and routing give the task its result, so that nothing is uploaded."""
-        client = self._server.client
-        sample = check_fields(client, self._fields)
-        return price_plan(client, {task: decision}, self._fields, sample, with_routing=True).is_free
+        return refuse_marked_copy(self._memory.places, self._server.client, task, decision, self._fields)
 
     def _submit(self, task: Task, decision: Decision) -> Job:
         entry = task.entry

@@ -185,37 +185,48 @@ class LocalOnly:
         return {self._user_id, *(job.raw["user_id"] for job in unfinished)}
 
     def summarize(self, server: Server, *, has_told_all: bool) -> None:
-        """Say how many inputs stayed local. With the tag, say how far it reaches, and otherwise how to lift it.
+        """Say how many inputs stayed local. With the tag, say how far it reaches.
+
+        Only a run with ``--upload-local`` is told how to lift the tag. Others may be those of a colleague.
 
         Args:
             has_told_all: the user's other data directories have the tag too.
         """
-        contents = {item: content for item, content in self._contents.items() if item in self.inputs}
-        on_server = ServerChoices(server.client)
-        if not server.is_scratch:
-            on_server.search(contents.values(), {item.location: contents[item] for item in contents if item.is_url})
-        job_ids = on_server.tagged
-        items = [item for item in contents if item.shown not in self._report.unprotected_names]
+        unprotected = self._report.unprotected_names
+        items = [item for item in self._contents if item in self.inputs and item.shown not in unprotected]
         if not items:
             return
         say = self._report.say
         if self.has_tag:
             if has_told_all:
                 say(f"Protected from upload by the tag local-only: {count(len(items), 'document')}.")
-            if unknown := sum(contents[item] not in job_ids for item in items):
+            job_ids = self._find_tagged_jobs(items, server)
+            if unknown := sum(self._content(item) not in job_ids for item in items):
                 say(
                     f"The server has no document for {unknown:,} of them, so other users' commands do not know the tag."
                 )
-        else:
-            say(f"Not sent to LlamaParse, because of an earlier tag local-only: {count(len(items), 'document')}.")
-            documents = {job_id for ids in job_ids.values() for job_id in ids}
-            places = [place for item in items for place in self._placed.get(item, ())]
-            steps = [notes.advise_removal(places)] if places else []
-            if documents:
-                steps.append(describe_deletion(documents, server))
-            if not self._report.is_printed:
-                steps.append("use another output folder")
-            say(f"To lift that, {', '.join(steps)}, and add --upload-local.")
+            return
+        for line in notes.describe_tagged((self._placed.get(item, ()) for item in items), "document"):
+            say(line)
+        if server.mode.has_upload_flag:
+            say(self._advise_lifting(items, server))
+
+    def _advise_lifting(self, items: Sequence[Input], server: Server) -> str:
+        places = [place for item in items for place in self._placed.get(item, ())]
+        steps = [notes.advise_removal(places)] if places else []
+        if documents := {job_id for ids in self._find_tagged_jobs(items, server).values() for job_id in ids}:
+            steps.append(_describe_deletion(documents, server))
+        if not self._report.is_printed:
+            steps.append("use another output folder")
+        return f"To lift that, {', '.join(steps)}, and add --upload-local."
+
+    def _find_tagged_jobs(self, items: Sequence[Input], server: Server) -> Mapping[str, Sequence[str | None]]:
+        """Return `KnownFiles.tagged` for these inputs."""
+        on_server = ServerChoices(server.client)
+        if not server.is_scratch:
+            urls = {item.location: self._content(item) for item in items if item.is_url}
+            on_server.search(set(map(self._content, items)), urls)
+        return on_server.tagged
 
     def _add(self, known: Sequence[Input]) -> None:
         """Add inputs and their copies, and record them with their current path and content."""
@@ -268,7 +279,7 @@ def contents_outside_run(files: FileList, versions: Mapping[Input, Version]) -> 
     return contents
 
 
-def describe_deletion(documents: Collection[str | None], server: Server) -> str:
+def _describe_deletion(documents: Collection[str | None], server: Server) -> str:
     """Say how to delete the documents that have the tag. `documents` are values of `KnownFiles.tagged`."""
     job_ids = sorted(filter(None, documents))
     steps = [_describe_own_deletion(job_ids, server)] if job_ids else []
