@@ -22,6 +22,7 @@ from parsegate.cli.local_memory.data_directories import pass_on_choice, pass_on_
 from parsegate.cli.local_memory.files import File, Spelling
 from parsegate.cli.local_memory.home import HomeLog
 from parsegate.cli.local_memory.installation import open_token_log
+from parsegate.cli.local_memory.log import Place
 from parsegate.cli.local_memory.places import Places, find_public_copies
 from parsegate.cli.local_memory.server_choices import ServerChoices, tag_documents
 from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, fields_for_inputs, read_status
@@ -109,8 +110,7 @@ def plan_submissions(
     known = choices.find(named)
     placed = places.find(named)
     _tag_placed(placed, places, choices, known, shared)
-    for note in notes.describe_tagged((placed.get(file, ()) for file in named if file.content in known.tagged), "file"):
-        _note(note)
+    _note_tagged([placed.get(file, ()) for file in named if file.content in known.tagged])
     untagged = [file for file in named if file.content not in known.tagged]
     chosen = [file for file in untagged if mode.is_local_by_choice or file.content in known.kept_local]
     choices.remember(chosen, mode, repeated=set(chosen) if "document_id" in fields else ())
@@ -174,6 +174,11 @@ def _note_places(places: Places, home: HomeLog) -> None:
         _note(notes.describe_reach(has_output_folder=False))
     elif places.made:
         _note(notes.describe_made(places.made))
+
+
+def _note_tagged(places_of_files: Sequence[Sequence[Place]]) -> None:
+    for note in notes.describe_tagged(places_of_files, "file"):
+        _note(note)
 
 
 def _tag_placed(

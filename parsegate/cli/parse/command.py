@@ -39,6 +39,7 @@ from parsegate.cli.parse.results.file_names import FORMATS
 from parsegate.cli.parse.results.paid_results import discard_replaced, set_aside
 from parsegate.cli.parse.results.prune_checks import Pruning, check_can_prune, check_inputs_were_read, check_losses
 from parsegate.cli.parse.results.pruning import Leftover, Pruner
+from parsegate.cli.parse.results.unnamed_urls import report_unnamed_urls
 from parsegate.cli.parse.results.writer import Writer
 from parsegate.cli.parse.server.interface import Server
 from parsegate.cli.parse.urls.changes import UrlChanges
@@ -320,6 +321,8 @@ class _Steps:
         if prune:
             pruning = check_losses(stale, self.drive, self.manifest, self.report, is_forced=is_forced)
         leftovers = pruner.run(stale, pruning)
+        if prune:
+            report_unnamed_urls(self.drive.absent_urls, self.manifest, self.report, dry_run=self.dry_run)
         if not self.dry_run:
             without_result = {task.fingerprints.content for task in decisions if not task.entry.outputs}
             discard_replaced(self.manifest, without_result, prune=pruning is not Pruning.NONE)

@@ -122,7 +122,7 @@ def test_a_tagged_url_stays_local_without_its_output_folder(site):
         threading.Thread(target=files.serve_forever, daemon=True).start()
         url = f"http://127.0.0.1:{files.server_port}/a.pdf"
         site.parse(url, "-o", "out", *TAG)
-        assert "jobs delete" in site.parse(url)
+        assert "jobs delete" in site.parse(url, "--upload-local")
         files.shutdown()
     assert uploads(site.provider.base_url) == uploaded
 

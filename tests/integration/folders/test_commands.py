@@ -36,7 +36,9 @@ def test_bytes_with_the_tag_are_not_uploaded_until_the_advice_is_followed(histor
     assert outcome.status == 0
     assert uploaded_since(site, before) <= {"b.pdf"}
 
-    job_ids = re.search(r"'parsegate jobs delete ([^']+)'", outcome.output)[1].split()
+    assert "jobs delete" not in outcome.output
+    advice = site.run("parse", "in/a.pdf", "--upload-local", "--dry-run").output
+    job_ids = re.search(r"'parsegate jobs delete ([^']+)'", advice)[1].split()
     assert site.run("jobs", "delete", "--yes", *job_ids).status == 0
     shutil.rmtree("other", ignore_errors=True)
     site.run(*COMMANDS[name], expected=[RequestRejected])

@@ -5,12 +5,14 @@ import re
 import runpy
 import sqlite3
 from contextlib import closing
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
 
 from tests.integration.folders.drives import edit, write
 from tests.support.samples.documents import new_pdf
+from tests.support.system.file_host import FileHost, stored
 
 GUIDE = Path(__file__).parents[3] / "docs/guides/index-a-folder.md"
 FLAGS = ("--format", "markdown", "--format", "json", "--prune", "--json")
@@ -88,3 +90,33 @@ def test_odd_names_and_a_failed_file_do_not_stop_the_program(night):
     Path("drive/empty.pdf").touch()
 
     assert [source for source, _, _ in night("--mode", "local")] == ["drive/caf?.txt", "drive/it's.items.txt"]
+
+
+@pytest.fixture
+def host(monkeypatch):
+    monkeypatch.setenv("PARSEGATE_PRIVATE_HOSTS", "127.0.0.1")
+    write("drive/a.txt")
+    with FileHost() as running:
+        running.files["/get.txt"] = stored("A price list.")
+        yield running
+
+
+def test_urls_that_differ_in_their_query_have_their_own_sources_also_in_an_earlier_index(night, host):
+    urls = [f"{host.url}/get.txt?id={number}" for number in (3, 4)]
+    night(*urls, "--mode", "local")
+    with closing(sqlite3.connect("index.db")) as index, index:
+        index.execute("UPDATE pages SET source = ? WHERE source LIKE 'http%'", [f"{host.url}/get.txt?********"])
+
+    sources = [source for source, _, _ in night(*urls, "--mode", "local")]
+
+    endings = sorted(sha256(query).hexdigest()[:12] for query in (b"id=3", b"id=4"))
+    assert sources == ["drive/a.txt", *(f"{host.url}/get.txt?********#{ending}" for ending in endings)]
+
+
+def test_a_url_leaves_the_index_once_all_its_files_are_deleted(night, host):
+    night(f"{host.url}/get.txt", "--mode", "local")
+    for path in ("parsed/get.md", "parsed/get.json"):
+        assert len(night("--mode", "local")) == 2
+        Path(path).unlink()
+
+    assert [source for source, _, _ in night("--mode", "local")] == ["drive/a.txt"]

@@ -1,18 +1,25 @@
 """A repeated run follows the changes of a stored file at a URL. Any other answer is free, and changes nothing."""
 
+import os
 import sqlite3
 from contextlib import closing
 from dataclasses import replace
 from email.utils import formatdate
+from functools import partial
 from hashlib import sha256
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from itertools import chain, count, repeat
 from pathlib import Path
+from threading import Thread
+from types import SimpleNamespace
 from uuid import uuid4
 
 import pytest
 
 from parsegate.cli.local_memory.files import URL_SOURCE
 from parsegate.cli.parse.record.manifest import open_manifest
+from parsegate.cli.parse.urls import changes
+from parsegate.cli.parse.urls.changes import COMPARISON_GAP_S
 from tests.integration.folders.history import start_spending
 from tests.integration.folders.outputs import recorded
 from tests.support.samples.mixed_pdfs import mixed_pdf
@@ -26,6 +33,7 @@ TAG = ("--tag", "local-only")
 @pytest.fixture
 def host(history, monkeypatch):
     monkeypatch.setenv("PARSEGATE_PRIVATE_HOSTS", "127.0.0.1")
+    monkeypatch.setattr(changes, "COMPARISON_GAP_S", 0)
     with FileHost() as running:
         yield running
 
@@ -188,6 +196,131 @@ def test_a_file_that_is_stamped_with_the_day_is_not_paid_every_night(nights, hos
         stamp()
         nights.expect_not_checked(text)
     nights.expect_followed(nights.publish())
+
+
+def test_files_that_are_generated_with_the_time_are_free_and_share_one_wait(site, host, monkeypatch):
+    """The clock moves only while the command sleeps, and ticks every two seconds, as that of a ZIP archive does."""
+    clock = SimpleNamespace(now=0.0)
+
+    def sleep(seconds):
+        clock.now += seconds
+
+    monkeypatch.setattr(changes, "time", SimpleNamespace(monotonic=lambda: clock.now, sleep=sleep))
+    monkeypatch.setattr(changes, "COMPARISON_GAP_S", COMPARISON_GAP_S)
+    monkeypatch.setattr(changes, "THREADS", 1)
+    for name in "abc":
+        text = new_text()
+        host.files[f"/{name}.txt"] = lambda _, text=text: stored(f"{text} Printed at tick {clock.now // 2}.")
+    arguments = ("parse", *(host.url + path for path in host.files), "-o", "out")
+    site.run(*arguments)
+    billed = site.billed()
+
+    clock.now = 1000.0
+    assert "3 not checked." in site.run(*arguments).output
+
+    assert site.billed() == billed
+    assert clock.now == pytest.approx(1000 + COMPARISON_GAP_S)
+
+
+def test_a_file_with_an_earlier_time_is_followed_on_pythons_web_server(nights):
+    Path("www").mkdir()
+
+    def publish(modified_at):
+        Path("www/a.txt").write_text(text := new_text())
+        os.utime("www/a.txt", (modified_at, modified_at))
+        return text
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory="www")) as server:
+        Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            nights.url = f"http://127.0.0.1:{server.server_port}/a.txt"
+            text = publish(1_600_000_000)
+            nights.site.run("parse", nights.url, "-o", "out")
+            for _ in range(2):
+                nights.expect_unchanged(text)
+            nights.expect_followed(publish(1_500_000_000))
+            nights.expect_followed(publish(1_700_000_000))
+        finally:
+            server.shutdown()
+
+
+VALIDATORS = {
+    "S3": lambda digest: ({"ETag": f'"{digest[:32]}"', "Last-Modified": LONG_AGO}, ["ETag", "Last-Modified"]),
+    "nginx": lambda digest: (
+        {"ETag": f'"5ff2e720-{digest[:3]}"', "Last-Modified": LONG_AGO},
+        ["ETag", "Last-Modified"],
+    ),
+    "Apache": lambda digest: ({"ETag": f'"2d-{digest[:13]}"', "Last-Modified": LONG_AGO}, ["ETag"]),
+    "GitHub": lambda digest: ({"ETag": f'"{digest}"', "Cache-Control": "max-age=300"}, ["ETag"]),
+    "a 304 without headers": lambda digest: ({"ETag": f'"{digest}"'}, []),
+}
+"""The headers that each kind of host sends for a file with some hash, and those that its 304 repeats."""
+
+
+@pytest.mark.parametrize("kind", VALIDATORS)
+def test_a_change_is_followed_on_common_hosts(nights, host, kind):
+    def publish():
+        text = new_text()
+        headers, repeated = VALIDATORS[kind](sha256(text.encode()).hexdigest())
+        whole = Answer(text.encode(), headers)
+        not_modified = Answer(headers={name: headers[name] for name in repeated}, status=304)
+        host.files["/a.txt"] = lambda request: not_modified if request["If-None-Match"] == headers["ETag"] else whole
+        return text
+
+    text = publish()
+    nights.run()
+    nights.expect_unchanged(text)
+    nights.expect_followed(text := publish())
+    nights.expect_unchanged(text)
+    assert host.statuses == [200, 200, 200, 200, 200, 304]
+
+
+def test_a_304_with_another_etag_confirms_nothing(nights, host, first):
+    nights.expect_unchanged(first)
+    answer = stored(text := new_text())
+    not_modified = Answer(headers={"ETag": answer.headers["ETag"]}, status=304)
+    host.files["/a.txt"] = lambda request: not_modified if "If-None-Match" in request else answer
+
+    nights.expect_followed(text)
+
+
+def test_a_result_that_was_set_aside_does_not_stand_for_the_next_version(nights, site, first):
+    """The run with another tier sets it aside, and is then refused by the provider."""
+    site.world.faults(job_fails=1)
+    try:
+        assert nights.run("--tier", "agentic").status == 1
+    finally:
+        site.world.faults(job_fails=0)
+    assert list(Path("out/.parsegate/kept").iterdir())
+
+    nights.expect_followed(nights.publish(), *LOCAL, credits=0)
+
+
+def test_a_url_that_is_not_named_stays_until_its_files_are_deleted(nights, site, host, first):
+    Path("drive").mkdir()
+    Path("drive/b.txt").write_text(new_text())
+
+    def prune(*flags):
+        night = site.run("parse", "drive", "-o", "out", "--prune", "--json", *flags)
+        assert night.status == 0
+        return night.output, [(line["status"], line["removed"]) for line in night.lines if line["source"] == "a.txt"]
+
+    output, lines = prune()
+    assert ("1 URL that" in output, "out/a.md" in output, lines) == (True, True, [])
+    Path("out/a.md").unlink()
+    assert prune("--dry-run")[1] == []
+    assert prune()[1] == [("pruned", ["out/a.md"])]
+    output, lines = prune()
+    assert ("a.md" in output, lines) == (False, [])
+
+    back = nights.run()
+    assert (back.line["status"], back.billed, first in Path("out/a.md").read_text()) == ("new", 0, True)
+
+
+@pytest.mark.parametrize("status", [404, 410])
+def test_pruning_keeps_the_result_of_a_url_that_has_gone(nights, host, first, status):
+    host.files["/a.txt"] = Answer(status=status)
+    nights.expect_not_checked(first, "--prune")
 
 
 def test_a_download_link_that_changed_before_the_second_run_is_followed_from_its_next_change(nights, host):

@@ -255,7 +255,7 @@ def test_the_advised_steps_lift_the_tag(site):
     content = write("in/a.pdf")
     site.parse(TAG)
     [job] = site.jobs()
-    advice = site.parse().output
+    advice = site.parse("--upload-local").output
     assert "'parsegate local remove in'" in advice
     assert f"'parsegate jobs delete {job['job_id']}'" in advice
 

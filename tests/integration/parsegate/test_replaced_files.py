@@ -68,7 +68,7 @@ def test_jobs_wait_while_another_version_is_installed(site, upgrade):
     files = {"easy.pdf": mixed_pdf("p"), "mail.msg": msg(), "note.txt": b"A note.", "hard.pdf": mixed_pdf("T")}
     for name, content in files.items():
         Path(name).write_bytes(content)
-    site.command("submit", *files, "--routing=auto")
+        site.post(name, routing="auto").raise_for_status()
     undo = upgrade()
 
     for _ in range(5):

@@ -10,6 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Self
 
 LONG_AGO = "Mon, 04 Jan 2021 10:00:00 GMT"
+_VALIDATORS = ("ETag", "Last-Modified")
 
 
 @dataclass(frozen=True)
@@ -78,7 +79,8 @@ class FileHost:
             file = self.files.get(path, Answer(status=404))
             answer = file(headers) if callable(file) else file
             if answer.status == 200 and _is_known(answer, headers):
-                answer = Answer(status=304)
+                validators = {name: value for name, value in answer.headers.items() if name in _VALIDATORS}
+                answer = Answer(headers=validators, status=304)
             self.statuses.append(answer.status)
             self.sent_bytes += len(answer.body)
         return answer

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
+from parsegate.cli.local_memory.files import URL_SOURCE
 from parsegate.cli.parse.drive.former_folders import FormerFolders
 from parsegate.cli.parse.drive.named_folders import Absence, Cause, NamedFolders, folders_above, is_missing
 from parsegate.cli.parse.drive.successors import Successors
@@ -32,6 +33,7 @@ class Comparison:
     Attributes:
         new: the inputs at whose path no file ever had a result or a job.
         absent: by their source, the entries of the files that are no inputs, whatever the reason.
+        absent_urls: the entries of the URLs that are no inputs.
         followed: the name of the entry that each unchanged input takes along from its former place.
     """
 
@@ -55,8 +57,9 @@ class Comparison:
         self._parsed_contents = set(self._parsed.values())
         self.new = [item for item in inputs if item.source not in self._parsed]
         sources = {item.source for item in inputs}
-        others = (entry for entry in recorded if entry.source not in sources)
+        others = [entry for entry in recorded if entry.source not in sources]
         self.absent = {entry.source: entry for entry in others if os.path.isabs(entry.source)}
+        self.absent_urls = [entry for entry in others if entry.source.startswith(URL_SOURCE)]
         self.former = FormerFolders(named, manifest.places)
         if named.in_use:
             elsewhere = (entry for entry in self.absent.values() if not named.contains(entry.source))

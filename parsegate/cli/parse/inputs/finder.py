@@ -37,6 +37,7 @@ OTHER_TYPE: Final = "Parsegate does not parse this type of file."
 PRIVATE_KEY: Final = "It is a private key."
 MAX_NAMED_TYPES: Final = 5
 """More would not fit on the one line that counts the skipped files."""
+QUERY_HASH_DIGITS: Final = 12
 _URL: Final = re.compile(r"(https?|s3)://", re.IGNORECASE)
 _WILDCARD: Final = re.compile(r"[*?\[]")
 _MAGIC: Final = {b"\x89PNG": "png", b"\xff\xd8\xff": "jpg", b"GIF8": "gif", b"RIFF": "webp", b"{\\rtf": "rtf"}
@@ -339,7 +340,15 @@ class Finder:
             self.excluded.add(URL_SOURCE + digest)
             return
         name = posixpath.basename(path.rstrip("/")) or parts.hostname or "document"
-        yield Input(redact_url(url), URL_SOURCE + digest, name, url)
+        yield Input(_show_url(url), URL_SOURCE + digest, name, url)
+
+
+def _show_url(url: str) -> str:
+    """Mask a URL's secrets. A hash of the query tells apart the URLs that differ only in that."""
+    query = urlsplit(url).query
+    if not query:
+        return redact_url(url)
+    return f"{redact_url(url)}#{sha256(query.encode()).hexdigest()[:QUERY_HASH_DIGITS]}"
 
 
 def _url_path(url: str) -> str:

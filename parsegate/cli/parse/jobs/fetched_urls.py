@@ -6,8 +6,9 @@ from domain.job.states import UNSENT, JobState
 from parsegate.cli.formatting import sentence
 from parsegate.cli.parse.jobs.cancelling import cancel_if_unsent
 from parsegate.cli.parse.record.manifest import Manifest
+from parsegate.cli.parse.record.urls import UrlState
 from parsegate.cli.parse.server.records import Job
-from parsegate.cli.parse.urls.changes import restore_result
+from parsegate.cli.parse.urls import transitions
 from parsegate.cli.parse.urls.stored_files import NotChecked
 from parsegate_client import Client
 
@@ -23,22 +24,17 @@ def check_fetch(manifest: Manifest, client: Client, source: str, job: Job) -> No
         NotChecked: the job was for a change, and did not get its bytes. The URL has its earlier entry again.
     """
     recorded = manifest.urls.get(source)
-    is_for_change = recorded.replaced is not None
+    is_for_change = recorded.state is UrlState.REPLACING
     if is_for_change and job.raw_sha256 not in {None, recorded.host_sha256}:
         if job.state in UNSENT:
             job = Job.from_json(cancel_if_unsent(client, job.job_id).raw)
         if job.has_ended:  # Otherwise the run waits, since its cost must include the bill.
-            recorded.why_declined = OTHER_BYTES
-            restore_result(manifest, recorded)
+            transitions.decline(manifest, recorded, OTHER_BYTES)
             raise NotChecked(OTHER_BYTES)
     elif is_for_change and job.raw_sha256 is None and job.state == JobState.FAILED:
-        restore_result(manifest, recorded)
+        transitions.keep_result(manifest, recorded)
         raise NotChecked(
             f"It has changed, but the server could not fetch it. {sentence(job.message or str(job.reason))}"
         )
     elif job.is_completed and job.document_id != recorded.document_id:
-        recorded.document_id = job.document_id
-        recorded.sha256 = job.raw_sha256
-        recorded.revision = recorded.wanted_revision
-        recorded.replaced = None
-        manifest.urls.save(recorded)
+        transitions.note_result(manifest, recorded, job)

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
+from enum import Enum, auto
 from typing import Any, Final
 
 SCHEMA: Final = "CREATE TABLE IF NOT EXISTS urls (source TEXT PRIMARY KEY, facts TEXT);"
@@ -31,17 +32,32 @@ class HostFile:
     is_no_store: bool
 
 
-@dataclass(slots=True)
+class UrlState(Enum):
+    """What the command knows of the file at a URL."""
+
+    UNSEEN = auto()
+    """Only the server has seen it."""
+    SEEN = auto()
+    """The command has seen it too, and no change is under way."""
+    REPLACING = auto()
+    """It has changed, and the earlier result stays until the new one is written."""
+    DECLINED = auto()
+    """It may differ from the result, but is not parsed until it changes again."""
+
+
+@dataclass(frozen=True, slots=True)
 class RecordedUrl:
-    """One URL. A revision numbers a change that a run followed. It is part of a fingerprint, so each has its own jobs.
+    """One URL. Only `parsegate.cli.parse.urls.transitions` changes it.
+
+    A revision numbers a change that a run followed. It is part of a fingerprint, so each has its own jobs.
 
     Args:
         document_id, sha256, revision: of the last result. `sha256` is of the bytes that the server fetched.
         host_file: the last answer that had those bytes, or that a run followed.
         host_revision: the last that was given out. It is that of `host_file`, if a run followed this.
-        replaced: the earlier `Entry` as JSON, while `host_file` has no result yet.
-        why_declined: why `host_file` is not parsed. The result stays until the host changes again.
-        unconfirmed: while there is no `host_file`, the last stored file that the URL redirected to.
+        replaced: the earlier `Entry` as JSON, while it is `REPLACING`.
+        why_declined: why `host_file` is `DECLINED`.
+        unconfirmed: while it is `UNSEEN`, the last stored file that the URL redirected to.
     """
 
     source: str
@@ -55,9 +71,17 @@ class RecordedUrl:
     unconfirmed: HostFile | None = None
 
     @property
+    def state(self) -> UrlState:
+        if self.replaced is not None:
+            return UrlState.REPLACING
+        if self.why_declined is not None:
+            return UrlState.DECLINED
+        return UrlState.UNSEEN if self.host_file is None else UrlState.SEEN
+
+    @property
     def wanted_revision(self) -> int:
         """The revision for which the output folder has, or wants, a result."""
-        return self.revision if self.replaced is None else self.host_revision
+        return self.host_revision if self.state is UrlState.REPLACING else self.revision
 
     @property
     def host_sha256(self) -> str | None:

@@ -108,7 +108,7 @@ class JsonLines:
             yield Line(item.shown, "failed", message=None if problem is None else problem.message)
             return
         if has_namesake and entry.outputs:
-            problem = None  # URLs that differ only in their query are shown alike.
+            problem = None  # URLs that differ only in their password or fragment are shown alike.
         job_id = entry.rest_job_id or entry.job_id
         cost = self._costs.pop(job_id or "", 0)
         line = Line(item.shown, "unchanged", self._outputs(entry), (), entry, cost, entry.warnings)

@@ -3,12 +3,13 @@
 A URL's content stays the hash of its address, so that a tag or a choice of local mode covers all of its versions.
 """
 
-import json
 import queue
 import threading
-from collections.abc import Iterator, Sequence
+import time
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 import httpx
@@ -16,29 +17,27 @@ import httpx
 from domain.job.states import FINAL
 from domain.settings import Settings
 from parsegate.cli.parse.inputs.finder import Input
-from parsegate.cli.parse.record.manifest import Entry, Manifest
-from parsegate.cli.parse.record.urls import HostFile, RecordedUrl
+from parsegate.cli.parse.record.manifest import Manifest
+from parsegate.cli.parse.record.urls import HostFile, RecordedUrl, UrlState
 from parsegate.cli.parse.report.progress import Report
 from parsegate.cli.parse.server.interface import Server
+from parsegate.cli.parse.urls import transitions
 from parsegate.cli.parse.urls.hosts import MAX_CONNECTIONS_PER_HOST, Hosts
 from parsegate.cli.parse.urls.stored_files import ADVICE, NotChecked, UnconfirmedName, check_is_new_version
 
 THREADS: Final = 4 * MAX_CONNECTIONS_PER_HOST
+COMPARISON_GAP_S: Final = 2.1
+"""A generated file often differs only in the time of its making, and the clock of a ZIP archive ticks every 2 s."""
 HAS_DOCUMENT_ID: Final = "With --document-id, the server keeps the document that it fetched first."
 IS_S3: Final = f"Only the server reads s3:// URLs. {ADVICE}"
-UNKNOWN_BYTES: Final = (
-    "The server no longer has the job, so there is nothing to compare the host's file with. "
-    "The result stays until that file changes."
-)
 
 
 @dataclass(frozen=True, slots=True)
 class _ParsedUrl:
-    """An input whose job has ended. `sha256` is of the bytes that the server fetched for that `entry`, if known."""
+    """An input whose job has ended. `sha256` is of the bytes that the server fetched for that job, if known."""
 
     input: Input
     recorded: RecordedUrl
-    entry: Entry
     sha256: str | None
 
 
@@ -64,89 +63,73 @@ class UrlChanges:
         if not to_ask:
             return
         with self._report.progress("Checking URLs"), closing(Hosts(self._settings)) as hosts:
-            for url, answer in _ask_all(hosts, to_ask):
+            for url, answer in _ask_hosts(hosts, to_ask):
                 if isinstance(answer, UnconfirmedName):
-                    url.recorded.unconfirmed = answer.file
-                if isinstance(answer, NotChecked):
+                    recorded = transitions.note_unconfirmed(self._manifest, url.recorded, answer.file)
+                    self._leave(replace(url, recorded=recorded), str(answer))
+                elif isinstance(answer, NotChecked):
                     self._leave(url, str(answer))
                 else:
                     self._compare(url, answer)
 
     def _find_parsed(self, item: Input) -> _ParsedUrl | None:
         recorded = self._manifest.urls.get(item.source)
-        entry = self._manifest.by_source(item.source)
-        if recorded.replaced is not None:
-            entry = Entry.from_json(recorded.replaced)
+        entry = transitions.entry_with_result(self._manifest, recorded)
         if entry is None or entry.state not in FINAL:
             return None
         if entry.document_id != recorded.document_id:  # The job failed, or is one of an earlier release.
             job = self._server.find_job(str(entry.job_id))
             if job is None or job.raw_sha256 is None:
-                return None if entry.has_failed else _ParsedUrl(item, recorded, entry, None)
-            recorded.document_id = job.document_id
-            recorded.sha256 = job.raw_sha256
-            self._manifest.urls.save(recorded)
-        return _ParsedUrl(item, recorded, entry, recorded.sha256)
+                return None if entry.has_failed else _ParsedUrl(item, recorded, None)
+            recorded = transitions.note_fetched_bytes(self._manifest, recorded, job)
+        return _ParsedUrl(item, recorded, recorded.sha256)
 
     def _leave(self, url: _ParsedUrl, reason: str) -> None:
         """Keep the result. A job that an earlier run has started for a change goes on."""
         current = self._manifest.by_source(url.input.source)
         if current is None or not current.is_unfinished:
-            restore_result(self._manifest, url.recorded)
+            transitions.keep_result(self._manifest, url.recorded)
             self._report.not_checked(url.input.source, reason)
 
     def _compare(self, url: _ParsedUrl, file: HostFile) -> None:
-        recorded = url.recorded
-        is_new = file.sha256 != recorded.host_sha256
-        if is_new:
-            can_compare = url.sha256 is not None or recorded.host_file is not None
-            recorded.why_declined = None if can_compare else UNKNOWN_BYTES
-        recorded.host_file = file
-        recorded.unconfirmed = None
-        if file.sha256 == url.sha256:
-            restore_result(self._manifest, recorded)
-        elif recorded.why_declined is not None:
-            restore_result(self._manifest, recorded)
-            self._report.not_checked(url.input.source, recorded.why_declined)
+        recorded = transitions.note_answer(self._manifest, url.recorded, file, url.sha256)
+        if recorded.state is UrlState.DECLINED:
+            self._report.not_checked(url.input.source, str(recorded.why_declined))
+        elif recorded.state is UrlState.REPLACING:
+            self._report.note(f"changed   {url.input.shown}")
+
+
+def _ask_hosts(hosts: Hosts, urls: Sequence[_ParsedUrl]) -> Iterator[tuple[_ParsedUrl, HostFile | NotChecked]]:
+    """Yield each URL's answer. Those with new bytes are asked again after all others, so that they share the wait."""
+    new: dict[_ParsedUrl, tuple[HostFile, float]] = {}
+    for url, answer in _ask_all(partial(_ask, hosts), urls):
+        if isinstance(answer, HostFile) and answer.sha256 not in {url.sha256, url.recorded.host_sha256}:
+            new[url] = answer, time.monotonic() + COMPARISON_GAP_S
         else:
-            self._follow(url, is_new=is_new)
-
-    def _follow(self, url: _ParsedUrl, *, is_new: bool) -> None:
-        """Take the entry's job away. Its files stay until the next job replaces them."""
-        recorded, entry = url.recorded, url.entry
-        if is_new or recorded.host_revision == recorded.revision:
-            recorded.host_revision += 1
-        recorded.replaced = json.dumps(asdict(entry))
-        self._manifest.urls.save(recorded)
-        for kept in list(self._manifest.kept_from(entry.name)):
-            self._manifest.remove(kept)  # It would pass for a result of the new bytes.
-        current = self._manifest.by_source(entry.source)
-        if current is not None and current.document_id == entry.document_id:
-            self._manifest.save(Entry(entry.name, entry.source, entry.label))
-        self._report.note(f"changed   {url.input.shown}")
-
-
-def restore_result(manifest: Manifest, recorded: RecordedUrl) -> None:
-    """Give a URL its earlier entry back, if a run has begun to replace that, and save `recorded`."""
-    if recorded.replaced is not None:
-        manifest.save(Entry.from_json(recorded.replaced))
-        recorded.replaced = None
-    manifest.urls.save(recorded)
+            yield url, answer
+    yield from _ask_all(lambda url: _confirm(hosts, url, *new[url]), list(new))
 
 
 def _ask(hosts: Hosts, url: _ParsedUrl) -> HostFile:
     """Return the host's file, if it is the result's or looks like a new version of it. Raises `NotChecked`."""
     location = url.input.location
     file = hosts.get(location, url.recorded.host_file or url.recorded.unconfirmed)
-    if file.sha256 == url.sha256:
-        return file
-    check_is_new_version(file, url.recorded.host_file, httpx.URL(location), url.recorded.unconfirmed)
-    if file.sha256 != url.recorded.host_sha256 and hosts.get(location).sha256 != file.sha256:
+    if file.sha256 != url.sha256:
+        check_is_new_version(file, url.recorded.host_file, httpx.URL(location), url.recorded.unconfirmed)
+    return file
+
+
+def _confirm(hosts: Hosts, url: _ParsedUrl, file: HostFile, due: float) -> HostFile:
+    """Return the file if its host sends it again, at `due` by `time.monotonic` or later. Raises `NotChecked`."""
+    time.sleep(max(due - time.monotonic(), 0))
+    if hosts.get(url.input.location).sha256 != file.sha256:
         raise NotChecked(f"Its host sends other bytes for each request. {ADVICE}")
     return file
 
 
-def _ask_all(hosts: Hosts, urls: Sequence[_ParsedUrl]) -> Iterator[tuple[_ParsedUrl, HostFile | NotChecked]]:
+def _ask_all(
+    ask: Callable[[_ParsedUrl], HostFile], urls: Sequence[_ParsedUrl]
+) -> Iterator[tuple[_ParsedUrl, HostFile | NotChecked]]:
     """Yield the answers as they arrive. The threads are daemons, so that Ctrl-C does not wait for a download."""
     waiting: queue.Queue[_ParsedUrl] = queue.Queue()
     answers: queue.SimpleQueue[tuple[_ParsedUrl, HostFile | Exception]] = queue.SimpleQueue()
@@ -158,7 +141,7 @@ def _ask_all(hosts: Hosts, urls: Sequence[_ParsedUrl]) -> Iterator[tuple[_Parsed
             except queue.ShutDown:
                 return
             try:
-                answers.put((url, _ask(hosts, url)))
+                answers.put((url, ask(url)))
             except Exception as error:  # noqa: BLE001 - the main thread reports or raises it
                 answers.put((url, error))
 

@@ -118,5 +118,6 @@ class Hosts:
 def _confirms(response: httpx.Response, known: HostFile) -> bool:
     """Whether a 304 is about the known file. Some hosts also send one for an older file that has replaced it."""
     was_asked = bool(conditions_for(known)) and address_of(response.url) == known.address
-    is_same_time = response.headers.get("Last-Modified") in {None, known.last_modified}
-    return was_asked and (known.etag is not None or is_same_time)
+    if known.etag is not None:
+        return was_asked and response.headers.get("ETag") in {None, known.etag}
+    return was_asked and response.headers.get("Last-Modified") == known.last_modified
