@@ -37,7 +37,12 @@ def read_body(item: Properties) -> ParsedPage:
     """
     if item.number(Tag.NATIVE_BODY) == _NATIVE_TEXT and (body := _plain_text(item)).text.strip():
         return body
-    rtf = _decompress(item.binary(Tag.RTF_BODY))
+    stored_rtf = item.binary(Tag.RTF_BODY)
+    rtf = _decompress(stored_rtf)
+    is_damaged = _is_uncompressed(stored_rtf) and _is_cut_off(rtf)  # no checksum has noticed that
+    if is_damaged and _plain_text(item).text.strip():
+        _note_unread_rtf()
+        rtf = b""
     readers = [partial(_html, item), partial(_rtf, rtf)]
     for read in reversed(readers) if _prefers_rtf(item, rtf) else readers:
         body = read()
@@ -68,11 +73,19 @@ def _html(item: Properties) -> ParsedPage:
     return html_page(markup, is_mail=True)
 
 
+def _is_uncompressed(stored: bytes) -> bool:
+    return stored[_COMPRESSION] == _UNCOMPRESSED
+
+
+def _is_cut_off(rtf: bytes) -> bool:
+    return find_group_end(rtf, rtf.find(b"{") + 1) is None
+
+
 def _decompress(stored: bytes) -> bytes:
     """Return the RTF, or no bytes if it is missing or damaged."""
     if not stored:
         return b""
-    if stored[_COMPRESSION] == _UNCOMPRESSED:  # The library checks the checksum, which [MS-OXRTFCP] says to ignore.
+    if _is_uncompressed(stored):  # The library checks the checksum, which [MS-OXRTFCP] says to ignore.
         return stored[_RTF_HEADER_BYTES:].rstrip(b"\0")
     try:
         return bytes(compressed_rtf.decompress(stored)).rstrip(b"\0")
@@ -101,7 +114,7 @@ def _rtf(rtf: bytes) -> ParsedPage:
 
 def _wrapped_body(rtf: bytes) -> ParsedPage:
     inner = ottertf.deencapsulate(rtf)
-    if find_group_end(rtf, rtf.find(b"{") + 1) is None:  # it is cut off
+    if _is_cut_off(rtf):
         _note_unread_rtf()
     body = text_page(1, clean(inner.body)) if inner.html is None else html_page(inner.html, is_mail=True)
     has_invalid_bytes = any(found.code == ottertf.DiagnosticCode.UNDECODABLE_BYTES for found in inner.diagnostics)

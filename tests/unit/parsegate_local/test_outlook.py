@@ -135,7 +135,13 @@ def uncompressed(source):
 @pytest.mark.parametrize("source", [RTF_TABLE, WRAPPED_TABLE], ids=["rtf", "html in rtf"])
 def test_the_checksum_of_uncompressed_rtf_is_ignored_but_a_missing_end_is_not(source):
     assert read({RTF: uncompressed(source)}).markdown.endswith("| Süd | 450 |")
-    assert len(parse(msg({RTF: uncompressed(source)[:-20]}), "a.msg").warnings) == 1
+    document = parse(msg({RTF: uncompressed(source)[:-20]}), "a.msg")
+    assert (document.text, len(document.warnings)) == (f"{HEADERS}\n\n{BODY}", 1)
+
+
+def test_uncompressed_rtf_that_is_cut_off_is_read_if_there_is_no_plain_text():
+    document = parse(msg({TEXT: None, RTF: uncompressed(r"{\rtf1 The rent is due}")[:-8]}), "a.msg")
+    assert (document.text, len(document.warnings)) == (f"{HEADERS}\n\nThe rent", 1)
 
 
 def test_damaged_rtf_leaves_the_plain_text_and_a_warning():
