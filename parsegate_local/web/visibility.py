@@ -20,7 +20,7 @@ from parsegate_local.web.fields import write_field
 from parsegate_local.web.gaps import Gaps
 from parsegate_local.web.linked_files import LinkedFiles
 from parsegate_local.web.lists import apply_list_style
-from parsegate_local.web.notes import Notes, find_notes
+from parsegate_local.web.notes import Notes, find_notes, semantic_types
 from parsegate_local.web.soup import (
     BLOCK_TAGS,
     CELL_TAGS,
@@ -126,7 +126,7 @@ def _styled_tags(
         tag, stylesheet, outer = stack.pop()
         if tag.name == INNER_PAGE_TAG:
             stylesheet = Stylesheet(tag)
-        properties = stylesheet.properties(tag)
+        properties = _properties_in_book(tag, stylesheet) if is_chapter else stylesheet.properties(tag)
         is_hidden = outer.shows_only_notes or (_is_hidden(tag, properties) and _can_be_hidden(tag))
         if id(tag) in notes.elements and (is_hidden or not _inherit(tag, properties, outer).shows_text):
             properties = {"display": "block"}  # a reader shows it in a window of its own
@@ -144,6 +144,32 @@ def _styled_tags(
                 inherited = replace(inherited, colour=None, background=None)
             yield tag, properties, outer, inherited
             stack.extend((child, stylesheet, inherited) for child in tag.contents if isinstance(child, Tag))
+
+
+def _properties_in_book(tag: Tag, stylesheet: Stylesheet) -> dict[str, str]:
+    """Return an element's properties, without those that hide it only because the book shows the same another way."""
+    properties = stylesheet.properties(tag)
+    if (
+        tag.name == "br" and _is_hidden(tag, properties) and _follows_block(tag, stylesheet)
+    ):  # as between lines of verse
+        return {}
+    if _is_off_screen(tag, properties) and _is_title(tag):  # a picture shows its words
+        return {name: value for name, value in properties.items() if name not in _OFFSETS}
+    return properties
+
+
+def _follows_block(tag: Tag, stylesheet: Stylesheet) -> bool:
+    """Whether an element comes right after one that only a style puts on a line of its own."""
+    siblings = (sibling for sibling in tag.previous_siblings if isinstance(sibling, Tag) or _is_text(sibling))
+    previous = next(siblings, None)
+    if not isinstance(previous, Tag) or previous.name in BLOCK_TAGS:
+        return False
+    return stylesheet.properties(previous).get("display") == "block"
+
+
+def _is_title(tag: Tag) -> bool:
+    """Whether an element is a heading, or a part of a book's title page."""
+    return tag.name in HEADINGS or any("titlepage" in semantic_types(outer) for outer in tag.parents)
 
 
 def _can_be_hidden(tag: Tag) -> bool:

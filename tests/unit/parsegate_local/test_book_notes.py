@@ -78,5 +78,26 @@ def test_hidden_notes_keep_the_numbers_of_their_list():
     assert read(notes, "") == "3. Or later.\n4. Rebuilt."
 
 
+def test_a_link_to_a_hidden_note_may_name_the_chapter():
+    body = '<p>Opened <a href="one.xhtml#n">then</a></p><aside id="n" hidden="">Or later.</aside>'
+    assert read(body, "").endswith("\n\nOr later.")
+
+
+def test_a_title_page_and_headings_are_read_although_they_lie_off_the_screen():
+    body = (
+        '<section epub:type="titlepage"><h1>Bridges</h1><p>By Ada Lind</p><p hidden="">Draft</p></section>'
+        '<section epub:type="imprint"><h2>Imprint</h2><p>Draft</p><div>Printed in 1907</div></section>'
+    )
+    css = NAMESPACE + "section[epub|type] :is(h1, h2, p) {position: absolute; left: -999em}"
+    assert read(body, css) == "# Bridges\n\nBy Ada Lind\n\n## Imprint\n\nPrinted in 1907"
+
+
+@pytest.mark.parametrize(("display", "is_two_lines"), [("block", True), ("inline", False)])
+def test_verse_keeps_its_lines_if_a_style_replaces_its_line_breaks(display, is_two_lines):
+    body = '<p epub:type="z3998:verse"><span>Over the bridge</span>\n<br/>\n<span>and home</span></p>'
+    css = f"{NAMESPACE} [epub|type] > span {{display: {display}}} [epub|type] > span + br {{display: none}}"
+    assert (read(body, css) == "Over the bridge\nand home") == is_two_lines
+
+
 def test_a_web_page_does_not_show_a_hidden_note():
     assert parse('<p>Opened</p><aside role="doc-footnote" hidden>Or later.</aside>', "a.html").text == "Opened"
