@@ -32,7 +32,12 @@ from parsegate_local.file_types.archives import (
 )
 from parsegate_local.file_types.file_kind import file_size
 from parsegate_local.file_types.text_kind import TextKind
-from parsegate_local.office.binary.early_versions import SIGNATURE_BYTES, reject_early_file, reject_early_word
+from parsegate_local.office.binary.early_versions import (
+    SIGNATURE_BYTES,
+    reject_early_file,
+    reject_early_slides,
+    reject_early_word,
+)
 from parsegate_local.office.binary.formats import repair_xlsb_formats
 from parsegate_local.office.binary.pictures import has_large_picture
 from parsegate_local.office.binary.prepare import prepare_old_format
@@ -176,6 +181,7 @@ def _read_pages(package: Package, format_name: Format, select_pages: PageSelecto
 
 
 def _read_compound_file(data: bytes) -> list[ParsedPage]:
+    reject_early_slides(data)
     format_name = format_from_bytes(data)
     if format_name is None:
         raise _unknown_container_error(data)

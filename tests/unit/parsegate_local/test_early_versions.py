@@ -1,4 +1,4 @@
-"""A sound file of an early Word or Excel is refused as too old, and not as damaged."""
+"""A sound file of an early Word, Excel or PowerPoint is refused as too old, and not as damaged or empty."""
 
 import struct
 
@@ -22,6 +22,12 @@ FILES = {
     "Word 95.doc": (ole({"WordDocument": word(0xA5DC, 104)}), "Word 6 or 95"),
     "another edition of Word 95.doc": (ole({"WordDocument": word(0xA699, 104)}), "Word 6 or 95"),
     "Word 2.doc": (word(0xA5DB, 45), "Word before 6"),
+    "Word 1.doc": (word(0xA59B, 33), "Word before 6"),
+    "Word for DOS.doc": (b"\x31\xbe\0\0\0\xab".ljust(128, b"\0") + b"The rent is due.\r\n", "Word before 6"),
+    "Word 3 for the Macintosh": (b"\xfe\x34".ljust(256, b"\0") + b"The rent is due.\r", "Word before 6"),
+    "Word 5 for the Macintosh": (b"\xfe\x37\0\x23".ljust(256, b"\0") + b"The rent is due.\r", "Word before 6"),
+    "PowerPoint 4.ppt": (ole({"PP40": b"The rent is due."}), "PowerPoint 4"),
+    "PowerPoint 95.ppt": (ole({"PowerPoint Document": struct.pack("<4I", 3, 0xFFFF, 0, 0)}), "PowerPoint 95"),
     "Excel 2.xls": (excel(0x0009, 4), "Excel 2, 3 or 4"),
     "Excel 3.xls": (excel(0x0209, 6), "Excel 2, 3 or 4"),
     "Excel 4 without an extension": (excel(0x0409, 6), "Excel 2, 3 or 4"),
