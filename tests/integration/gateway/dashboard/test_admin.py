@@ -107,6 +107,17 @@ def test_new_token_is_shown_once_and_never_cached_or_logged(site):
     assert secret not in again.text + admin.get("tokens").text + admin.get(token_page("ci")).text + str(logs)
 
 
+def test_only_a_read_token_is_created_for_all_tenants(site):
+    admin = site.log_in()
+    assert admin.send("tokens/new", name="index", scope="submit", all_tenants="true").status_code == 422
+    assert "All tenants" not in admin.get("tokens").text
+    [secret] = re.findall(
+        r"pg_[\w-]{43}", admin.send("tokens/new", name="index", scope="read", all_tenants="true").text
+    )
+    assert find_bearer(secret, NOON).sees_all_tenants
+    assert "All tenants" in admin.get("tokens").text
+
+
 def test_token_cannot_grant_more_than_it_has(site):
     guest = site.log_in(name="guest", expires_at=NOON + timedelta(hours=1, seconds=30), user_id="ada")
     new = {"name": "child", "scope": "admin", "user": "ada", "expires": "30m"}
