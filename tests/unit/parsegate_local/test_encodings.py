@@ -77,7 +77,7 @@ def test_routing_pays_for_a_confident_guess_that_has_invalid_bytes():
 
 def test_the_warning_suggests_no_other_encoding():
     [warning] = parse(RUSSIAN.encode("cp1251")).warnings
-    assert ("windows-1251" in warning, "1252" in warning, "file-types.md" in warning) == (True, False, True)
+    assert ("windows-1251" in warning, "1252" in warning, "--help" in warning) == (True, False, True)
 
 
 @pytest.mark.parametrize("label", ["utf-8", "shift_jis"])
