@@ -27,6 +27,7 @@ from actors.transitions import apply, continue_with
 from domain.errors import RequestRejected
 from domain.job import events
 from domain.job.engines import Engine
+from domain.job.local_kinds import job_mode
 from domain.job.states import JobState, Provenance
 from domain.settings import Mode, OnExhausted
 from models.admin.credit_outage import must_await_probe
@@ -45,6 +46,8 @@ MAX_UNSENT: Final = 100
 reserve little of a budget. `admit_first_in_line` adds at most one for each tenant and priority, and `admit_at_once` one
 for each thread.
 """
+MAX_STEPS_BEFORE_QUEUEING: Final = 3
+"""Threads take the admission lock in turn, so one round empties a queue that holds only the jobs of other threads."""
 
 
 def admit_waiting(context: Context, newcomer: UUID | None = None) -> AdmissionPass:
@@ -62,6 +65,33 @@ def admit_waiting(context: Context, newcomer: UUID | None = None) -> AdmissionPa
             break
     _record_refusals(context, admission_pass)
     return admission_pass
+
+
+def admit_jobs_ahead(context: Context, job: Job, backlog: queue.Backlog) -> bool:
+    """Admit a few jobs that would be ahead of a new one. Returns True if that clears its way past the queue.
+
+    A job that joins the queue makes the next one join too, so under load a short queue would otherwise renew itself.
+    """
+    if job_mode(job) is Mode.LOCAL:
+        return False  # It is admitted out of turn.
+    if not backlog.has_waiting or backlog.unsent >= MAX_UNSENT or not queue.has_waiting_for_capacity():
+        return False
+    context.flags.invalidate()
+    admission_pass = AdmissionPass()
+    queue_rank = queue_ranks.next_rank(job)
+
+    def next_ahead() -> Job | None:
+        first = _next_in_queue(context, admission_pass)
+        return first if first is not None and queue.is_ahead(first, job, queue_rank) else None
+
+    is_clear = False
+    for _ in range(MAX_STEPS_BEFORE_QUEUEING):
+        has_found_job = _admit_next(context, admission_pass, next_ahead)
+        is_clear = not queue.has_waiting_for_capacity()
+        if is_clear or not has_found_job:
+            break
+    _record_refusals(context, admission_pass)
+    return is_clear
 
 
 def admit_first_in_line(context: Context, tenant: str) -> AdmissionPass:

@@ -3,7 +3,7 @@
 from dataclasses import asdict, replace
 from typing import Final
 
-from actors.admission.admit import admit_waiting
+from actors.admission.admit import admit_jobs_ahead, admit_waiting
 from actors.admission.at_once import admit_at_once
 from actors.admission.reservations import min_reservation, must_end_truncated, plan_job, price_above_quote
 from actors.admission.waiting import queue_priced, review
@@ -117,8 +117,8 @@ def _prepare_and_admit(context: Context, snapshot: Snapshot) -> None:
         current = with_free_pages(current)
 
 
-def _admit(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:
-    """Admit or queue a job. Returns False, and changes nothing, if other jobs provide some of its pages."""
+def _admit(context: Context, snapshot: Snapshot, pricing: events.Pricing, *, may_clear_queue: bool = True) -> bool:
+    """Admit or queue a job. Returns False, and leaves it unchanged, if other jobs provide some of its pages."""
     job = build_row(Job, columns_of(snapshot.job) | vars(pricing), document=snapshot.job.document)
     job.estimate = min_reservation(context, job)
     pricing = replace(pricing, estimate=Millicredits(job.estimate))
@@ -130,7 +130,10 @@ def _admit(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> boo
         return True
     if not plan_job(context, job).is_ready_to_parse:
         return False
-    queue_priced(context, priced, pricing, queue.backlog())
+    backlog = queue.backlog()
+    if may_clear_queue and admit_jobs_ahead(context, job, backlog):
+        return _admit(context, snapshot, pricing, may_clear_queue=False)
+    queue_priced(context, priced, pricing, backlog)
     return True
 
 

@@ -383,6 +383,13 @@ def was_deferred(job: Job) -> bool:
         return History.select().where(History.job_id == job.job_id, History.after == JobState.DEFERRED).exists()
 
 
+def is_ahead(waiting: Job, new: Job, queue_rank: int) -> bool:
+    """True if a waiting job would start before a new one that took the position `queue_rank`."""
+    if waiting.priority != new.priority:
+        return bool(waiting.priority > new.priority)
+    return (waiting.queue_rank, waiting.created_at) <= (queue_rank, new.created_at)
+
+
 def queue_position(job: Job) -> int:
     """The number of jobs ahead of a waiting job."""
     ahead = (Job.priority > job.priority) | (

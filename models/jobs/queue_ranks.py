@@ -25,8 +25,15 @@ def first_rank(job: Job) -> int:
 def take_rank(job: Job) -> int:
     """The position behind the other waiting jobs of a job's tenant."""
     with writing():
-        [(queue_rank,)] = _NEXT_RANK.rows(job.priority, job.tenant)
+        [(queue_rank,)] = _TAKE_RANK.rows(job.priority, job.tenant)
     return int(queue_rank)
+
+
+def next_rank(job: Job) -> int:
+    """The position that `take_rank` would give a job now."""
+    with reading():
+        [(front, last_taken)] = _FRONT_AND_LAST_TAKEN.rows(job.priority, job.tenant)
+    return int(max(front, (last_taken or 0) + 1))
 
 
 def record_admitted(job: Job) -> None:
@@ -62,7 +69,12 @@ def _front_and_first(priority: Any) -> Any:
     return query.where(Job.queue_rank.is_null(False), Job.priority == priority).tuples()
 
 
-def _next_rank(priority: Any, tenant: Any) -> Any:
+def _front_and_last_taken(priority: Any, tenant: Any) -> Any:
+    query = TenantQueuePosition.select(_front(priority), fn.MAX(TenantQueuePosition.queue_rank))
+    return query.where(TenantQueuePosition.priority == priority, TenantQueuePosition.tenant == tenant).tuples()
+
+
+def _take_rank(priority: Any, tenant: Any) -> Any:
     greater = fn.GREATEST if is_postgres() else fn.MAX
     query = TenantQueuePosition.insert(priority=priority, tenant=tenant, queue_rank=_front(priority)).on_conflict(
         conflict_target=_PLACE,
@@ -83,6 +95,7 @@ def _set_front(priority: Any, queue_rank: Any) -> Any:
 
 _PLACE: Final = (TenantQueuePosition.priority, TenantQueuePosition.tenant)
 _FRONT_AND_FIRST: Final[Prepared[tuple[int, int | None]]] = Prepared(_front_and_first, Job.priority)
-_NEXT_RANK: Final[Prepared[tuple[int]]] = Prepared(_next_rank, *_PLACE)
+_FRONT_AND_LAST_TAKEN: Final[Prepared[tuple[int, int | None]]] = Prepared(_front_and_last_taken, *_PLACE)
+_TAKE_RANK: Final[Prepared[tuple[int]]] = Prepared(_take_rank, *_PLACE)
 _LAST_RANK: Final[Prepared[tuple[int | None]]] = Prepared(_last_rank, TenantQueuePosition.priority)
 _SET_FRONT: Final[Prepared[Any]] = Prepared(_set_front, TenantQueuePosition.priority, TenantQueuePosition.queue_rank)

@@ -147,6 +147,35 @@ def test_a_job_does_not_skip_one_that_waits_only_for_its_turn(world, monkeypatch
     assert admitted_among(jobs) == jobs
 
 
+def queue_for_their_turn(world, count, tenant="globex", **fields):
+    """Jobs that fit, and that no admission pass has reached yet."""
+    submit(world, tenant, **fields)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(admission_step, "MAX_UNSENT", 0)
+        jobs = [submit(world, tenant, **fields) for _ in range(count)]
+    assert admitted_among(jobs) == []
+    return jobs
+
+
+def test_a_job_empties_a_short_queue_instead_of_joining_it(world, queued):
+    backlog(world, 1)
+    jobs = [*queue_for_their_turn(world, 2), submit(world, "globex")]
+    assert admitted_among(jobs) == jobs
+    assert jobs[-1].job_id not in queued
+
+
+def test_a_job_admits_none_that_would_be_behind_it(world):
+    first, second = queue_for_their_turn(world, 2)
+    other = submit(world, "initech")
+    assert admitted_among([first, second, other]) == [first, other]
+
+
+def test_an_urgent_job_admits_no_less_urgent_one(world):
+    waiting = queue_for_their_turn(world, 1)
+    urgent = submit(world, "globex", priority=9)
+    assert admitted_among([*waiting, urgent]) == [urgent]
+
+
 def test_a_job_that_is_about_to_be_deferred_makes_no_other_job_queue(world, queued, monkeypatch):
     backlog(world, 1)
     refused, other = new_job(world, pages=2), new_job(world, "globex")
