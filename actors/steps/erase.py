@@ -13,6 +13,7 @@ from models.storage import erasures
 from models.storage.erasures import ProviderResource, Removal, ResourceKind
 from models.storage.placement import has_pending_writes
 from models.tables import Erasure
+from models.trial.open_data import is_trial
 
 GIVE_UP_AFTER: Final = timedelta(days=30)
 """How long a removal at the provider is retried before it is recorded as given up."""
@@ -74,6 +75,8 @@ def _remove_at_provider(context: Context, erasure: Erasure) -> str | None:
 def _remove(context: Context, resource: ProviderResource) -> Removal:
     provider = context.provider
     if provider is None or provider.base_url != resource.base_url:
+        if is_trial():
+            return Removal.ABSENT  # An earlier simulator had it, and kept it only in memory.
         raise Misconfigured(f"This worker is not configured for the provider at {resource.base_url}.")
     delete: Callable[[str], bool]
     if resource.by_external_id:

@@ -16,6 +16,7 @@ from llamaparse.client import LlamaParseClient
 from models.service_tables import RateLimitState
 from models.storage import erasures
 from models.tables import Attempt, Job
+from models.trial.open_data import note_trial
 from tests.support.orphan_jobs import create_orphan, run_scan
 from tests.support.provider.proxy import FILES, PARSE, Exchange, ProxyHooks, answering, nothing, once
 from tests.support.worker import working
@@ -132,6 +133,14 @@ def test_deletion_at_another_provider_url_waits_and_is_eventually_abandoned(worl
         try_again(world)
     world.services = right
     assert (waits_for(job), set(outcomes(job).values())) == ("", {"given_up"})
+
+
+def test_deletion_in_a_trial_does_not_wait_for_a_simulator_on_another_port(world: World) -> None:
+    job = parsed(world)
+    Attempt.update(base_url="http://127.0.0.1:1").execute()
+    note_trial(is_aside=False)
+    delete(world, job)
+    assert (waits_for(job), set(outcomes(job).values())) == ("", {"absent"})
 
 
 def test_surplus_job_found_during_the_last_removal_is_removed_too(world: World, hooks: ProxyHooks) -> None:
