@@ -20,7 +20,7 @@ from actors.admission.reservations import (
     reserve_with_headroom,
     step_aside,
 )
-from actors.admission.shortage import REJECTED_BY_POLICY, Shortage, over_a_whole_window
+from actors.admission.shortage import Shortage, over_a_whole_window
 from actors.context import LEASE, Context
 from actors.crashes import attribute_errors_to
 from actors.transitions import apply, continue_with
@@ -273,7 +273,7 @@ def handle_shortage(context: Context, snapshot: Snapshot, shortage: Shortage) ->
     if is_new and may_fall_back(context, snapshot.job):
         admit_job(context, snapshot, Provenance.STAND_IN)
     elif is_new and context.settings.on_budget_exhausted is OnExhausted.REJECT:
-        error = RequestRejected(f"{shortage.message} {REJECTED_BY_POLICY}", reason="budget_exhausted")
+        error = RequestRejected(shortage.rejection_message(snapshot.job), reason="budget_exhausted")
         apply(context, snapshot, events.Rejected(error=error))
     else:
         defer(context, snapshot, shortage)

@@ -6,7 +6,6 @@ The texts are stored with the job and sent in its events, so they name only the 
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
-from typing import Final
 
 from domain.errors import NO_CREDITS, RequestRejected
 from domain.job.failure_advice import RETRY_LATER
@@ -26,8 +25,6 @@ from models.admin.runtime_settings import Exhausted
 from models.money.budgets import Balance
 from models.money.ledger import Refusal
 from models.tables import Job
-
-REJECTED_BY_POLICY: Final = f"The job was rejected because PARSEGATE_ON_BUDGET_EXHAUSTED is 'reject'. {RETRY_LATER}"
 
 
 @dataclass(frozen=True)
@@ -71,6 +68,13 @@ class Shortage:
     @classmethod
     def from_account(cls, account: Exhausted) -> Shortage:
         return cls(f"{NO_CREDITS} ({account.message.rstrip('.')}).", account.until, ACCOUNT)
+
+    def rejection_message(self, job: Job) -> str:
+        """The message for a job that may not wait. Only the operator's jobs name the setting."""
+        cause = "this service does not let jobs wait"
+        if _readers_of(job).sees_global_money:
+            cause = "PARSEGATE_ON_BUDGET_EXHAUSTED is 'reject'"
+        return f"{self.message} The job was rejected because {cause}. {RETRY_LATER}"
 
 
 def over_a_whole_window(

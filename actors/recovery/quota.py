@@ -5,7 +5,7 @@ from datetime import datetime
 from actors.admission.admit import admit_if_waiting, may_fall_back
 from actors.admission.budget_alerts import publish_alert
 from actors.admission.reservations import defer
-from actors.admission.shortage import REJECTED_BY_POLICY, Shortage
+from actors.admission.shortage import Shortage
 from actors.context import Context, log
 from actors.results.parse_locally import parse_locally
 from actors.transitions import apply
@@ -29,7 +29,7 @@ def handle_exhausted_credits(context: Context, snapshot: Snapshot, attempt: Atte
     if may_fall_back(context, snapshot.job):
         parse_locally(context, snapshot, attempt, why=account.message)
     elif context.settings.on_budget_exhausted is OnExhausted.REJECT:
-        refusal = RequestRejected(f"{shortage.message} {REJECTED_BY_POLICY}", reason="credits_exhausted")
+        refusal = RequestRejected(shortage.rejection_message(snapshot.job), reason="credits_exhausted")
         apply(context, snapshot, events.Rejected(error=refusal, attempt_id=attempt.attempt_id))
     else:
         defer(context, snapshot, shortage, attempt.attempt_id, was_probe=is_probe(attempt))

@@ -7,6 +7,7 @@ from domain.job.page_sets import PageSet
 
 MAX_LISTED_RANGES: Final = 20
 """Page ranges named in a warning. `failed_pages` always has every number."""
+_REPLACED: Final = "A later job has replaced this result."
 
 
 class Completeness(TypedDict):
@@ -30,6 +31,7 @@ def completeness(
     stored_warnings: Sequence[str] = (),
     remaining: PageSet | None = None,
     failed_locally: bool = False,
+    is_replaced: bool = False,
 ) -> Completeness:
     """What a result lacks, in numbers and in words.
 
@@ -38,11 +40,17 @@ def completeness(
         stored_warnings: those recorded with the result, about parts that could not be fetched.
         remaining: the pages that a job which runs in ranges has not parsed.
         failed_locally: the failed pages were read by the local parser, not by the provider.
+        is_replaced: a retry has completed, so there is nothing to advise.
     """
-    warnings = [_truncation_warning(parsed_pages)] if truncated else []
-    if truncated and remaining:
-        warnings = [remaining_pages_warning(remaining)]
-    if failed_pages:
+    warnings = []
+    if truncated and is_replaced:
+        warnings.append(f"The result was truncated. {_REPLACED}")
+    elif truncated:
+        warnings.append(remaining_pages_warning(remaining) if remaining else _truncation_warning(parsed_pages))
+    if failed_pages and is_replaced:
+        count = failed_pages if isinstance(failed_pages, int) else len(failed_pages)
+        warnings.append(f"{_pages(count)} failed to parse. {_REPLACED}")
+    elif failed_pages:
         warnings.append(_failed_pages_warning(failed_pages, failed_locally))
     numbers = None if failed_pages else list[int]()
     if not isinstance(failed_pages, int):

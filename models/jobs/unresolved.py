@@ -3,14 +3,15 @@
 These are polled. They read only the jobs in those states, and stop at a limit.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Any, Final
 from uuid import UUID
 
 from peewee import SQL, fn
 
-from domain.job.states import JobState
+from domain.job.states import FINAL, JobState
 from domain.job.waiting import ACCOUNT
 from domain.reach import Reach
 from models.db.database import reading, without_plan_cache
@@ -45,18 +46,26 @@ def count_unresolved(since: datetime, reach: Reach, limit: int) -> int:
 
 def find_retried(jobs: Sequence[Job]) -> set[UUID]:
     """Those of the jobs that failed or were rejected, and whose document has a later job."""
-    job_ids = [job.job_id for job in jobs if job.state in UNSUCCESSFUL]
+    return _find_among([job.job_id for job in jobs if job.state in UNSUCCESSFUL], _has_later_job)
+
+
+def find_replaced(jobs: Sequence[Job]) -> set[UUID]:
+    """Those of the jobs that ended without some pages, and whose document has a later job that completed."""
+    with_gaps = [job.job_id for job in jobs if job.state in FINAL and (job.truncated or job.failed_pages)]
+    return _find_among(with_gaps, partial(_has_later_job, JobState.COMPLETED))
+
+
+def _find_among(job_ids: Sequence[UUID], condition: Callable[[], Any]) -> set[UUID]:
     if not job_ids:
         return set()
     with reading():
-        return {job.job_id for job in Job.select(Job.job_id).where(Job.job_id.in_(job_ids), _has_later_job())}
+        return {job.job_id for job in Job.select(Job.job_id).where(Job.job_id.in_(job_ids), condition())}
 
 
-def _has_later_job() -> Any:
+def _has_later_job(state: JobState | None = None) -> Any:
     later: Any = Job.alias()
-    return fn.EXISTS(
-        later.select(later.job_id).where(later.document == Job.document, later.created_at > Job.created_at)
-    )
+    query = later.select(later.job_id).where(later.document == Job.document, later.created_at > Job.created_at)
+    return fn.EXISTS(query if state is None else query.where(later.state == state))
 
 
 def _count(conditions: list[Any], reach: Reach, limit: int) -> int:

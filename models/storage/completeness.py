@@ -11,6 +11,7 @@ from domain.result.encoding_advice import with_current_advice
 from domain.result.page_warnings import picture_slides_warning
 from domain.result.provider_encoding import PROVIDER_ENCODING_WARNING, has_encoding_of_provider
 from models.db.database import reading
+from models.jobs.unresolved import find_replaced
 from models.tables import Job, Result
 
 
@@ -20,7 +21,7 @@ def completeness_of(job: Job) -> Completeness:
 
 
 def completeness_by_job(jobs: Sequence[Job]) -> Mapping[UUID, Completeness]:
-    """`completeness_of` for many jobs, with at most one query."""
+    """`completeness_of` for many jobs, with at most two queries."""
     # Before migration 0029, failed pages were only counted, on the result's row.
     older = [job.job_id for job in jobs if job.state == JobState.COMPLETED and job.failed_pages is None]
     counts: dict[UUID, int] = {}
@@ -28,10 +29,13 @@ def completeness_by_job(jobs: Sequence[Job]) -> Mapping[UUID, Completeness]:
         rows = Result.select(Result.job, Result.failed_pages).where(Result.job.in_(older), Result.failed_pages > 0)
         with reading():
             counts = {row.job_id: row.failed_pages for row in rows}
-    return {job.job_id: _completeness(job, counts.get(job.job_id, 0)) for job in jobs}
+    replaced = find_replaced(jobs)
+    return {
+        job.job_id: _completeness(job, counts.get(job.job_id, 0), is_replaced=job.job_id in replaced) for job in jobs
+    }
 
 
-def _completeness(job: Job, failed_count: int) -> Completeness:
+def _completeness(job: Job, failed_count: int, *, is_replaced: bool) -> Completeness:
     if not has_readable_result(job):
         return completeness(truncated=False, parsed_pages=None, failed_pages=0)
     failed_pages = job.failed_pages or failed_count
@@ -49,6 +53,7 @@ def _completeness(job: Job, failed_count: int) -> Completeness:
         stored_warnings=warnings,
         remaining=remaining_pages(job),
         failed_locally=_failed_locally(job),
+        is_replaced=is_replaced,
     )
 
 

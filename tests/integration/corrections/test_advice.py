@@ -1,7 +1,10 @@
 """A job's message gives only advice that can still be followed."""
 
+import pytest
+
 from domain.job.non_documents import MISNAMED_KEY_NOT_UPLOADED
 from domain.result.encoding_advice import GUESS_ADVICE
+from models.admin.tokens import TokenScope
 from models.tables import Job
 from tests.support.dashboard import dashboard_page
 from tests.support.page_ranges import daily_budget, retry, run, submit
@@ -40,6 +43,17 @@ def test_a_rejected_job_stops_advising_a_retry_once_it_has_one(simulator, tmp_pa
         assert run(site, retry(site, job_id))["state"] == "completed"
 
         assert places_that_advise_a_retry(site, job_id) == []
+
+
+@pytest.mark.parametrize(("tenant", "names_setting"), [("default", True), ("acme", False)])
+def test_a_rejection_names_the_setting_only_to_the_operator(simulator, tmp_path, tenant, names_setting):
+    with site_of(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED="reject") as site:
+        site.http.headers["Authorization"] = f"Bearer {site.gateway.token(TokenScope.ADMIN)}"
+        daily_budget(site, 3)
+        run(site, submit(site, 2))
+        job = run(site, submit(site, 3, tenant=tenant))
+
+    assert (job["reason"], "PARSEGATE_" in job["message"]) == ("budget_exhausted", names_setting)
 
 
 def test_a_key_that_is_named_like_a_pdf_is_called_a_key(site):

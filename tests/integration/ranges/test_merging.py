@@ -84,7 +84,9 @@ def test_a_retry_pays_only_for_the_failed_pages(site, hooks, asked):
     job_id = submit(site, 5, tier="cost_effective")
     assert run(site, job_id)["failed_pages"] == [2, 4]
     again = retry(site, job_id)
+    assert "Retry the job" in run(site, job_id)["warnings"][0]
     job = run(site, again)
+    assert run(site, job_id)["warnings"] == ["2 pages failed to parse. A later job has replaced this result."]
     assert (job["failed_pages"], job["credits"], job["parsed_pages"], asked) == ([], 6, 5, [5, "2,4"])
     assert [page["success"] for page in result(site, job_id, "items")["pages"]] == [True] * 5
     assert retry(site, job_id) == again
