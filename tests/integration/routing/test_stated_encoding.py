@@ -49,3 +49,13 @@ def test_the_quote_says_that_the_text_is_read_locally(site):
     quote = site.http.post("/v1/quote", files={"file": ("a.csv", LATIN_2)}, data=data).json()
 
     assert (quote["credits"], quote["local_pages"] > 0, "reused_pages" in quote) == (0, True, False)
+
+
+@pytest.mark.parametrize("tier", ["fast", "agentic"])
+def test_a_text_is_never_bought_again_for_its_encoding(site, tier):
+    parse(site, LATIN_2, tier=tier, routing="provider")
+    before = billed(site)
+
+    job = parse(site, LATIN_2, tier=tier, encoding="iso-8859-2")
+
+    assert (job["provenance"], billed(site)) == ("local", before)
