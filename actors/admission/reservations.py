@@ -137,7 +137,8 @@ def price_above_quote(context: Context, job: Job) -> Millicredits | None:
     if not job_plan.is_ready_to_parse:
         return None
     limits = document_limits_of(context, job)
-    pages = min(len(job_plan.buy | job_plan.fallback), limits.wanted)
+    most_pages = max(limits.wanted, page_limits_of(context, job).wanted)  # A later range may exceed the guess.
+    pages = min(len(job_plan.buy | job_plan.fallback), most_pages)
     price = Millicredits(job.cost + limits.amount(pages))
     return price if price > job.quoted_price else None
 

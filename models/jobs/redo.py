@@ -147,10 +147,13 @@ def redoable_jobs(selection: RedoSelection) -> Any:
     return query
 
 
-def create_redo(job: Job, *, initiator: str, now: datetime, due_at: datetime) -> UUID | None:
+def create_redo(
+    job: Job, *, initiator: str, now: datetime, due_at: datetime, quoted_price: Millicredits | None = None
+) -> UUID | None:
     """Create a job that re-parses the document with the provider, on the same token's budget.
 
     Return None if the document is deleted or local-only, or a later job is running, has completed or may be billed.
+    For `quoted_price`, see `create_retry`.
     """
     why = f"re-parse of job {job.job_id} with LlamaParse"
     with transaction():
@@ -164,7 +167,16 @@ def create_redo(job: Job, *, initiator: str, now: datetime, due_at: datetime) ->
         pages = redoable_pages(last if remaining_pages(last) and last.paid_pages else job)
         mode = JobMode(Mode.REAL)
         redo = _resubmit(
-            job, mode, pages, last=last, initiator=initiator, token=job.token, why=why, now=now, due_at=due_at
+            job,
+            mode,
+            pages,
+            last=last,
+            initiator=initiator,
+            token=job.token,
+            why=why,
+            now=now,
+            due_at=due_at,
+            quoted_price=quoted_price,
         )
         return redo.job_id
 

@@ -15,6 +15,7 @@ import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field, StrictBool, ValidationError
 
 from domain.errors import NotFound, RequestRejected
+from domain.job.coverage import is_uncounted
 from domain.job.fallback import was_meant_to_be_local
 from domain.job.price_fields import PRICE_FIELDS, refuse_ignored
 from domain.job.states import JobState
@@ -47,6 +48,7 @@ from gateway.v1.money.rate import AssumedRate
 from models.admin.runtime_settings import read_flags
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.purchases import purchase_key
+from models.jobs.records import latest_job
 from models.jobs.redo import RedoSelection, create_redo, redoable_pages
 from models.money.budgets import find_balances
 from models.tables import Job
@@ -175,13 +177,14 @@ class Redo(Resource):
         now = self._clock()  # First, so that a switch that this request does not see stops its jobs.
         if (switch := read_flags().local_switch) is not None:
             raise switch.refusal()
+        for job in filter(is_uncounted, found.jobs):
+            _use_later_count(job)
         response = self._quote(found.jobs, found.kept_local)
         if request.dry_run:
             return response, []
-        opened = [
-            (job, create_redo(job, initiator=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY))
-            for job in found.jobs
-        ]
+        prices = self._settings.prices_at(now)
+        create = partial(create_redo, initiator=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY)
+        opened = [(job, create(job, quoted_price=_guessed_price(job, prices))) for job in found.jobs]
         jobs = [(job, job_id) for job, job_id in opened if job_id is not None]
         response.jobs = [
             RetryResponse(
@@ -243,6 +246,19 @@ def _may_lack_base64(job: Job) -> bool:
     if job.page_count is None or job.page_count.get("kind") != "text":
         return False
     return bool(job.document.counted_bytes > job.page_count["pages"] * MAX_TEXT_PAGE_BYTES)
+
+
+def _use_later_count(job: Job) -> None:
+    """Give a loaded job the count of a redo that stopped at its guess. It is not stored."""
+    last = latest_job(job.document_id)
+    if last is not None and last.pages is not None:
+        job.pages, job.pages_guessed, job.page_count = last.pages, last.pages_guessed, last.page_count
+
+
+def _guessed_price(job: Job, prices: Prices) -> Millicredits | None:
+    """The price that was shown for a PDF or an image whose pages could not be counted. Its redo costs no more."""
+    plan = _plan(job, prices) if is_uncounted(job) else None
+    return None if plan is None else plan.amount(plan.wanted)
 
 
 def _plan(job: Job, prices: Prices) -> PagePlan | None:

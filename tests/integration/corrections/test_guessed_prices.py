@@ -23,9 +23,13 @@ def busy_gateway(monkeypatch):
     monkeypatch.setattr(page_counts, "COUNT_TIMEOUT_S", 0)
 
 
+def guess_pages(pool, content, name, **limits):
+    return estimate_unreadable(content, name)
+
+
 @pytest.fixture
 def busy_workers(monkeypatch):
-    monkeypatch.setattr(ParserPool, "count", lambda _, content, name, **limits: estimate_unreadable(content, name))
+    monkeypatch.setattr(ParserPool, "count", guess_pages)
 
 
 def never_counted(site, pages, **fields):
@@ -107,6 +111,42 @@ def test_a_pdf_that_no_worker_can_count_ends_truncated_at_its_guess(site, busy_w
 
     assert (job["state"], job["truncated"], billed(site)) == ("completed", True, guess)
     assert (retry(site, job["job_id"])["truncated"], billed(site)) == (False, 20)
+    assert run(site, job["job_id"])["warnings"] == ["The result was truncated. A later job has replaced this result."]
+
+
+def test_ranges_that_grow_stay_within_the_quoted_credits(site, busy_workers):
+    job_id = never_counted(site, 60)
+    credits = 3 * quote(site, job_id)["credits"]
+
+    assert retry(site, job_id, quoted_credits=credits)["truncated"]
+    assert 0 < billed(site) <= credits
+
+
+def redo(site, job_id):
+    """Return the price that a redo shows, and the job that it makes."""
+    request = {"provenance": "mock", "upload_local": True, "job_ids": [job_id]}
+    admin = {"Authorization": f"Bearer {site.gateway.token(TokenScope.ADMIN)}"}
+    response = site.http.post("/v1/redo", json=request, headers=admin).raise_for_status().json()
+    return response["credits"], run(site, response["jobs"][0]["job_id"])
+
+
+def test_a_redo_above_its_guess_pays_nothing_until_its_true_price_is_shown(site, monkeypatch):
+    with monkeypatch.context() as busy:
+        busy.setattr(ParserPool, "count", guess_pages)
+        local = run(site, submit(site, 20, mode="local"))
+    assert local["truncated"]
+
+    guess, stopped = redo(site, local["job_id"])
+    assert (guess < 20, stopped["reason"], billed(site)) == (True, "above_quote", 0)
+
+    price, job = redo(site, local["job_id"])
+    assert (price, job["truncated"], billed(site)) == (20, False, 20)
+
+
+def test_a_redo_that_no_worker_can_count_ends_truncated_at_its_guess(site, busy_workers):
+    guess, job = redo(site, run(site, submit(site, 20, mode="local"))["job_id"])
+
+    assert (job["truncated"], billed(site)) == (True, guess)
 
 
 @pytest.mark.parametrize("credits", [-1, "plenty", 1e30, 0.0001, [7], "NaN"])
