@@ -3,7 +3,6 @@
 from typing import Final
 
 from domain.errors import FAILURES_BEFORE_PARSING, NotFound, RequestConflict, StoreUnavailable, Waiting
-from domain.job.document_extensions import has_document_extension
 from domain.job.fallback import has_mock_pages
 from domain.job.local_kinds import has_local_kind
 from domain.job.states import FINAL, JobState
@@ -15,6 +14,8 @@ from models.jobs.redo import WITHOUT_RESULT
 from models.jobs.unbought import find_taken_job
 from models.tables import Document, Job
 from parsegate_local.examined_file import ExaminedFile
+from parsegate_local.file_types.file_kind import HEAD_BYTES
+from parsegate_local.file_types.non_documents import is_typed_by_name
 
 _UNREADABLE: Final = frozenset({"PDF_IS_BROKEN", "PDF_IS_PROTECTED", "not_priced", "no_such_pages", "lfs_pointer"})
 """The failures that both parsers meet. `not_priced` is that of audio and video."""
@@ -90,9 +91,9 @@ def has_local_file(dependencies: Dependencies, job: Job) -> bool:
 
 def _has_unknown_type(dependencies: Dependencies, document: Document) -> bool:
     """Whether the file is a database, an archive or the like. A program's job does not record that."""
-    if has_document_extension(document.filename):
-        return False  # This spares the download.
     try:
+        if is_typed_by_name(document.filename, lambda: dependencies.store.read_head(document.raw_path, HEAD_BYTES)):
+            return False  # This spares the download.
         with dependencies.store.open(document.raw_path) as content:
             return ExaminedFile(dependencies.parsers, content, document.filename).has_unknown_type
     except NotFound:

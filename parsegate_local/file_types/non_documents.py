@@ -49,15 +49,12 @@ def has_private_key(content: BinaryIO) -> bool:
 def detect_unknown_type(content: BinaryIO, filename: str, detect_extension: Callable[[], str | None]) -> bool:
     """Whether neither a file's name nor its bytes are of a type that a parser reads, as for a database or a backup.
 
-    A ZIP archive is judged by its bytes alone under a name such as ``.pdf``.
-
     Args:
         detect_extension: looks into a ZIP archive or an Office container, which only the sandbox opens.
     """
     content.seek(0)
     head = content.read(HEAD_BYTES)
-    is_misnamed_archive = head.startswith(ZIP_MAGIC) and is_never_zipped(filename)
-    if has_document_extension(filename) and not is_misnamed_archive:
+    if is_typed_by_name(filename, lambda: head):
         return False
     if head.startswith((_RTF_MAGIC, *_NUMBERED_TYPES.get(file_suffix(filename), ()))):
         return False
@@ -67,6 +64,11 @@ def detect_unknown_type(content: BinaryIO, filename: str, detect_extension: Call
     if kind == "old_office":
         return detect_extension() is None
     return kind == "unknown" or _ARCHIVE_MAGIC.match(head) is not None
+
+
+def is_typed_by_name(filename: str, read_head: Callable[[], bytes]) -> bool:
+    """Whether a file's name makes it a document. A ZIP archive under a name such as ``.pdf`` is judged by its bytes."""
+    return has_document_extension(filename) and not (is_never_zipped(filename) and read_head().startswith(ZIP_MAGIC))
 
 
 def has_json_name(filename: str) -> bool:

@@ -13,7 +13,7 @@ from tests.integration.local_mode.installation import CREDITS, KEYLESS, LIVE, wr
 from tests.support.gateway_harness import stop_endpoint
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.samples.non_documents import unknown_types
-from tests.support.samples.office import docx
+from tests.support.samples.office import archive, docx
 
 BUY = "Parse with LlamaParse</button>"
 LONG_SHEET = "name,amount\n" + "".join(f"Customer number {row},{row}\n" for row in range(5000))
@@ -112,13 +112,14 @@ def test_retry_selected_never_uploads_a_local_job_and_select_all_finds_it_to_buy
     site.assert_bought(content)
 
 
-@pytest.mark.parametrize("name", ["tagged.pdf", "prod.env", "long.csv", "vault.kdbx", "project.zip"])
+@pytest.mark.parametrize("name", ["tagged.pdf", "prod.env", "long.csv", "vault.kdbx", "project.zip", "zip.pdf"])
 def test_no_purchase_is_offered_for_a_file_that_stays_local(site, name):
     for unknown, content in unknown_types().items():
         Path(unknown).write_bytes(content)
     write("tagged.pdf")
     Path("prod.env").write_text("PASSWORD=secret\n")
     Path("long.csv").write_text(LONG_SHEET)
+    Path("zip.pdf").write_bytes(archive({".env": b"PASSWORD=secret"}))
     job_id = site.post(name, mode="mock").json()["job_id"]
     site.post("tagged.pdf", tags="local-only")
     site.finish_jobs()
@@ -127,9 +128,10 @@ def test_no_purchase_is_offered_for_a_file_that_stays_local(site, name):
     assert "Nothing to buy" in site.send_form("jobs/bulk", do="buy", **{f"job-{job_id}": "on"}).text
 
 
-def test_a_word_file_named_zip_can_be_bought(site):
-    Path("letter.zip").write_bytes(docx("<w:p><w:r><w:t>Dear tenants</w:t></w:r></w:p>"))
-    job_id = site.post("letter.zip", mode="mock").json()["job_id"]
+@pytest.mark.parametrize("name", ["letter.zip", "letter.pdf"])
+def test_a_misnamed_word_file_can_be_bought(site, name):
+    Path(name).write_bytes(docx("<w:p><w:r><w:t>Dear tenants</w:t></w:r></w:p>"))
+    job_id = site.post(name, mode="mock").json()["job_id"]
     site.finish_jobs()
     assert BUY in page_of(site, job_id)
 
