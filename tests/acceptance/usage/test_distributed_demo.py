@@ -81,8 +81,13 @@ def test_the_guide_works_as_written_and_ctrl_c_leaves_nothing(tmp_path):
             run_commands(in_checkout + delete)
             consumer.wait_for("^removed report@2")
 
-        # The demo prints the event of a late version, whose document is deleted by then.
-        run_commands(in_checkout + update.replace('"version": 2', '"version": 3'))
+            # The demo is paused, so that it gets a late version's event only once that document is deleted.
+            demo.process.send_signal(signal.SIGSTOP)
+            try:
+                run_commands(in_checkout + update.replace('"version": 2', '"version": 3'))
+                consumer.wait_for("^removed report@3")
+            finally:
+                demo.process.send_signal(signal.SIGCONT)
         demo.wait_for(r"document\.failed +report@3")
 
         run_commands(demo.wait_for(r"^  (curl .*)")[1])
