@@ -59,6 +59,7 @@ def test_every_responder_declares_its_scope(table: dict[str, Resource]) -> None:
 STATUSES = {
     "ParsegateError": 500,
     "Waiting": 503,
+    "RestartNeeded": 503,
     "Transient": 503,
     "ProviderUnavailable": 503,
     "ProviderResponseLost": 503,
@@ -96,7 +97,8 @@ def test_every_error_of_the_tree_has_its_status() -> None:
     assert set(tree) == set(STATUSES)
     needed: dict[str, Any] = {"ProviderRejected": {"status": 404}, "ResultLost": {"job_id": uuid4()}}
     for name, kind in tree.items():
-        error = kind("words", **needed.get(name, {}))
+        words = () if kind is errors.RestartNeeded else ("words",)  # That one has its own.
+        error = kind(*words, **needed.get(name, {}))
         assert status_of(error) == STATUSES[name], name
     assert status_of(signatures.BadSignature()) == 401
 

@@ -71,7 +71,12 @@ class Server:
 
 
 @pytest.fixture
-def run(tmp_path):
+def run(tmp_path, monkeypatch):
+    async def skip(self, messages):
+        """There is no database here, and `settle` would not wait for the thread that writes to it."""
+
+    monkeypatch.setattr(Dependencies, "leave_to_scheduler", skip)
+
     async def serve(test, pool):
         await test(Server(tmp_path, pool))
 
