@@ -299,6 +299,23 @@ def test_range_billed_as_whole(sdk: LlamaCloud, provider: Provider, pdf: Path) -
     assert provider.stats()["credits_billed"] == 9
 
 
+# Long polls
+
+
+def test_long_poll_missing(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
+    provider.faults(long_poll_missing=1)
+    job_id = parse(sdk, upload(sdk, pdf))
+    with pytest.raises(llama_cloud.NotFoundError):
+        sdk.parsing.get_completion(job_id)
+    assert finished(sdk, job_id).job.status == "COMPLETED"
+
+
+def test_long_poll_skipped(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
+    provider.faults(job_stuck=1, long_poll_skipped=1)
+    response = sdk.parsing.with_raw_response.get_completion(parse(sdk, upload(sdk, pdf)))
+    assert (response.headers["X-Wait-Outcome"], response.parse().job.status) == ("skipped", "PENDING")
+
+
 # Reading a document
 
 PICTURE = "Before.\n\n![Logo](data:image/png;base64," + "QUJD" * 2000 + ")\n\nAfter."

@@ -229,10 +229,8 @@ def test_a_long_poll_says_why_it_ended(sdk: LlamaCloud, provider: Provider, pdf:
     provider.faults(job_stuck=1)
     job_id = parse(sdk, upload(sdk, pdf))
     assert wait(timeout_seconds=0.01) == ("timeout", "PENDING")
-    provider.faults(job_stuck=0, long_poll_skipped=1)
-    assert wait() == ("skipped", "PENDING")
 
-    provider.faults(long_poll_skipped=0)
+    provider.faults(job_stuck=0)
     job_id = parse(sdk, upload(sdk, pdf))
     assert wait(condition="running")[0] == "met"
     assert wait() == ("met", "COMPLETED")
