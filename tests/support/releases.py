@@ -11,7 +11,7 @@ from tests.support.system.servers import ROOT
 
 WITH_PARSE = (
     *("f4f12f4", "2750e616", "ec9e14f4", "c9a124ad", "a8322859"),
-    *("b8467679", "b08768e8", "3524443d", "9d974927", "86abaa42", "47614063"),
+    *("b8467679", "b08768e8", "3524443d", "9d974927", "86abaa42", "47614063", "07973a22"),
 )
 """The first release of each format of stored data, and the last release. 0.1.0 had no ``parse``."""
 
