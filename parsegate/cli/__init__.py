@@ -18,7 +18,7 @@ from click.shell_completion import CompletionItem
 
 from domain.errors import ParsegateError
 from parsegate.cli.formatting import sentence
-from parsegate.cli.loading import load_in_advance, load_on_use, loading_modules
+from parsegate.cli.loading import load_on_use, loading_modules
 lazy import parsegate_client
 lazy from domain.settings import check_safeguards
 lazy from parsegate.cli.connection import describe_error
@@ -87,7 +87,7 @@ UPLOADING_COMMANDS: Final = frozenset(
 )
 """These can make the provider get a document, so they stop on a misspelt safeguard."""
 WORKING_COMMANDS: Final = UPLOADING_COMMANDS | {"demo", "simulator"}
-"""These pay or serve, so they load their code before they work."""
+"""These pay or serve. An upgrade may replace the files while they work, so they load their code before."""
 HELP_OPTIONS: Final = ("-h", "--help")
 
 
@@ -151,9 +151,7 @@ def main() -> None:
 
     Exits with status 2 for a usage error and 1 for a failure.
     """
-    if _runs_one_of(WORKING_COMMANDS, sys.argv[1:]):
-        load_in_advance()
-    else:
+    if not _runs_one_of(WORKING_COMMANDS, sys.argv[1:]):
         load_on_use()
     try:
         status = cli.main(standalone_mode=False)

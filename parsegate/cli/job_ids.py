@@ -7,8 +7,8 @@ import click
 
 from domain.job.id_prefix import MAX_CANDIDATES_SHOWN, describe_no_single_match, id_range, parse_id_prefix
 from parsegate.cli.connection import call
+from parsegate.cli.tables import printable
 from parsegate_client import Client
-lazy from parsegate.cli.tables import printable
 
 
 class JobIdType(click.ParamType[str]):

@@ -17,8 +17,6 @@ LAZY_LIBRARIES: Final = frozenset(
 LAZY_IMPORTERS: Final = OWN_PACKAGES | LAZY_LIBRARIES | sys.stdlib_module_names
 HTTPX_COMMAND: Final = "httpx._main"
 """httpx always imports its own command line, which would load rich and Pygments."""
-NOT_IN_ADVANCE: Final = ("parsegate.cli.parse.server.own_server", "parsegate.cli.savings.")
-"""Large modules that work never loads: `parse` starts its own server first, and only `quote` imports savings lazily."""
 ALLOCATIONS_PER_COLLECTION: Final = 200_000
 """Most commands end before they reach this number."""
 
@@ -34,19 +32,6 @@ def load_on_use() -> None:
 def _has_lazy_importer(importer: str | None, _imported: str, _names: object) -> bool:
     package, _, _ = (importer or "").partition(".")
     return package in LAZY_IMPORTERS or importer == HTTPX_COMMAND
-
-
-def load_in_advance() -> None:
-    """Ignore `lazy` on later imports of the command line's modules. This is for a command that pays or serves.
-
-    An upgrade may replace the files while it works, and a new module would not fit the old ones. The other `lazy`
-    imports are resolved at the start, if the options and settings need them.
-    """
-    sys.set_lazy_imports_filter(_stays_lazy)
-
-
-def _stays_lazy(_importer: str | None, imported: str, _names: object) -> bool:
-    return imported.startswith(NOT_IN_ADVANCE) or not imported.startswith("parsegate.cli.")
 
 
 @contextmanager

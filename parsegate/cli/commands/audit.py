@@ -11,7 +11,7 @@ from parsegate.cli.connection import call_once
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars
 from parsegate.cli.output import json_option, print_result
-lazy from parsegate.cli.tables import format_time, print_rows
+from parsegate.cli.tables import format_time, print_rows
 
 
 @click.command("audit", short_help="Show changes to budgets, modes, limits, tokens and keys.")

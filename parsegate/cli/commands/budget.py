@@ -11,13 +11,13 @@ from domain.money.amounts import MILLI, Amount, format_credits_with_unit, parse_
 from domain.money.budgets import DEFAULT_LIMIT, parse_budget_key
 from domain.spelling import canonical_name
 from domain.time_ranges import DEADLINE_RULE, parse_deadline
+from parsegate.cli.budget_tables import budget_notes, budget_tables
 from parsegate.cli.budget_time import budget_zone
 from parsegate.cli.connection import call_once
 from parsegate.cli.data_choice import reads_money
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.output import json_option, print_result
-lazy from parsegate.cli.budget_tables import budget_notes, budget_tables
-lazy from parsegate.cli.tables import print_widest, printable
+from parsegate.cli.tables import print_widest, printable
 
 
 @click.group()

@@ -22,10 +22,10 @@ from parsegate.cli.local_memory.notes import HAS_BECOME_LOCAL
 from parsegate.cli.local_mode import OVERTAKEN, upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate.cli.submission_options import check_document_id, form_fields, submission_options
+from parsegate.cli.tables import job_notes, job_warnings, print_jobs, printable
+from parsegate.cli.watch import watch_jobs
 from parsegate_client import APIError, AuthenticationError, Client
 from parsegate_client import ParsegateError as ClientError
-lazy from parsegate.cli.tables import job_notes, job_warnings, print_jobs, printable
-lazy from parsegate.cli.watch import watch_jobs
 
 MODES = ("real", "mock", "hybrid")
 """`Choice` also accepts "local" for "mock"."""

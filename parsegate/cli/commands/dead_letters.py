@@ -9,7 +9,7 @@ import click
 from parsegate.cli.connection import call, call_once, connect
 from parsegate.cli.formatting import format_dollars
 from parsegate.cli.output import json_option, print_json, print_result
-lazy from parsegate.cli.tables import format_time, print_rows, printable
+from parsegate.cli.tables import format_time, print_rows, printable
 
 
 @click.group("dead-letters")

@@ -12,7 +12,7 @@ from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id
 from parsegate.cli.output import json_option, print_json
-lazy from parsegate.cli.tables import print_table, printable, text_cells, text_table
+from parsegate.cli.tables import print_table, printable, text_cells, text_table
 
 
 @click.group()

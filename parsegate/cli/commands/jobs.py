@@ -20,14 +20,14 @@ from parsegate.cli.connection import call, connect, is_server_down, is_server_ru
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.deletion_targets import resolve_targets
 from parsegate.cli.formatting import pluralize
+from parsegate.cli.job_details import job_lines
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id, resolve_job_ids
 from parsegate.cli.output import json_option, print_json, print_result
+from parsegate.cli.parse.jobs.cancelling import cancel_if_unsent, describe_withdrawal, jobs_of_folder
+from parsegate.cli.tables import format_time, print_job_list, printable
 from parsegate.cli.unknown_tenant import warn_if_unknown
+from parsegate.cli.watch import watch_jobs
 from parsegate_client import Client, ConnectionFailed
-lazy from parsegate.cli.job_details import job_lines
-lazy from parsegate.cli.parse.jobs.cancelling import cancel_if_unsent, describe_withdrawal, jobs_of_folder
-lazy from parsegate.cli.tables import format_time, print_job_list, printable
-lazy from parsegate.cli.watch import watch_jobs
 
 
 @click.group()

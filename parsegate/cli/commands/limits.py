@@ -11,7 +11,7 @@ from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.connection import call_once
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.output import json_option, print_result
-lazy from parsegate.cli.tables import format_time, print_rows, print_table
+from parsegate.cli.tables import format_time, print_rows, print_table
 
 LIMIT_NAMES: Final = ("parse", "upload", "read", "hourly", "in_flight")
 

@@ -18,7 +18,11 @@ from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, connect, has_server
 from parsegate.cli.data_choice import reads_money
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.local_mode import read_status
+from parsegate.cli.money_tables import quote_notes, quote_table, usage_table
 from parsegate.cli.output import json_option, print_json, print_result
+from parsegate.cli.parse.inputs.exclude_patterns import ExcludePatterns, describe_excluded
+from parsegate.cli.parse.inputs.finder import is_pattern
+from parsegate.cli.parse.inputs.private_keys import is_private_key, key_warning
 from parsegate.cli.quote_notes import price_notes, rate_note
 from parsegate.cli.submission_options import (
     check_document_id,
@@ -27,15 +31,11 @@ from parsegate.cli.submission_options import (
     submission_options,
     without_page_selection,
 )
+from parsegate.cli.tables import print_table, printable
 from parsegate.cli.unknown_tenant import warn_if_unknown
 from parsegate_client import Client
-lazy from parsegate.cli.money_tables import quote_notes, quote_table, usage_table
-lazy from parsegate.cli.parse.inputs.exclude_patterns import ExcludePatterns, describe_excluded
-lazy from parsegate.cli.parse.inputs.finder import is_pattern
-lazy from parsegate.cli.parse.inputs.private_keys import is_private_key, key_warning
 lazy from parsegate.cli.savings.estimate import estimate_savings
 lazy from parsegate.cli.savings.report import describe_left_out, estimate_json, print_estimate
-lazy from parsegate.cli.tables import print_table, printable
 lazy from parsegate_client._uploads import part_name
 
 MAX_FILES_PER_REQUEST: Final = 50

@@ -29,17 +29,17 @@ from models.money.new_budgets import set_new_token_budget
 from models.recovery.checkpoint import mark_restored, unmark_restored
 from models.storage.data_directory import create_data_dir
 from models.trial.marker import DataSet
+from parsegate.cli.commands.accept_store import run_accept_store
+from parsegate.cli.commands.db_import import run_import
 from parsegate.cli.commands.parameters import CALLER_ID, NAME, USD, Choice, confirm
+from parsegate.cli.commands.restored_store import remove_deleted_again
 from parsegate.cli.commands.state import database_to_read
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars
 from parsegate.cli.output import json_option, print_json
+from parsegate.cli.tables import print_table, text_cells, text_table
 from parsegate.runtime.data_folder import check_not_moved, lock_data_dir
 from parsegate.runtime.database import check_no_older_server, existing_database
-lazy from parsegate.cli.commands.accept_store import run_accept_store
-lazy from parsegate.cli.commands.db_import import run_import
-lazy from parsegate.cli.commands.restored_store import remove_deleted_again
-lazy from parsegate.cli.tables import print_table, text_cells, text_table
 
 _BUDGET_FIELDS: Final = {Period.DAY: "daily_budget_usd", Period.MONTH: "monthly_budget_usd"}
 

@@ -16,7 +16,7 @@ from parsegate.cli.local_memory.installation import hand_over_local_files
 from parsegate.cli.local_mode import read_status, upload_local_option
 from parsegate.cli.output import json_option, print_json
 from parsegate.cli.quote_notes import rate_note
-lazy from parsegate.cli.tables import printable
+from parsegate.cli.tables import printable
 
 _QUESTION: Final = "Upload these documents to LlamaParse?"
 _HEADINGS: Final = {

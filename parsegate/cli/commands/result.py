@@ -18,8 +18,8 @@ from parsegate.cli.connection import call, connect
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id
 from parsegate.cli.output import print_json
+from parsegate.cli.tables import print_rows, printable
 from parsegate_client import Client, ParsegateError
-lazy from parsegate.cli.tables import print_rows, printable
 
 FORMATS = ("markdown", "text", "json", "items", "metadata", "forms")
 

@@ -17,9 +17,9 @@ from parsegate.cli.job_ids import JOB_ID, resolve_job_ids
 from parsegate.cli.local_memory.installation import hand_over_local_files
 from parsegate.cli.local_mode import read_status, upload_local_option
 from parsegate.cli.output import json_option, print_json
+from parsegate.cli.tables import printable
 from parsegate.cli.unknown_tenant import warn_if_unknown
 from parsegate_client import Client, Conflict, InvalidRequest, NotFound, PermissionDenied
-lazy from parsegate.cli.tables import printable
 
 PAGE_SIZE: Final = 1000
 REFUSALS: Final = (Conflict, InvalidRequest, NotFound, PermissionDenied)

@@ -16,9 +16,9 @@ from parsegate.cli.connection import call, connect
 from parsegate.cli.data_choice import reads_money
 from parsegate.cli.formatting import pluralize, short_name
 from parsegate.cli.output import json_option, print_json
+from parsegate.cli.tables import SHORT_ID_CHARS, format_time, printable
 from parsegate.cli.unknown_tenant import warn_if_unknown
 from parsegate_client import Client
-lazy from parsegate.cli.tables import SHORT_ID_CHARS, format_time, printable
 
 SentFile = Mapping[str, Any]
 

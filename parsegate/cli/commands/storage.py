@@ -9,7 +9,7 @@ from domain.config.storage_quotas import format_size
 from parsegate.cli.connection import call_once
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.output import print_result
-lazy from parsegate.cli.tables import print_rows
+from parsegate.cli.tables import print_rows
 
 
 @click.command()

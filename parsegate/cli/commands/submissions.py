@@ -26,18 +26,18 @@ from parsegate.cli.local_memory.log import Place
 from parsegate.cli.local_memory.places import Places, find_public_copies
 from parsegate.cli.local_memory.server_choices import ServerChoices, tag_documents
 from parsegate.cli.local_mode import STAYS_LOCAL, CommandMode, fields_for_inputs, read_status
+from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
+from parsegate.cli.parse.inputs.finder import Input
+from parsegate.cli.parse.inputs.unpaid_results import UnpaidResults
+from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
+from parsegate.cli.parse.jobs.marked_copies import refuse_marked_copy
+from parsegate.cli.parse.plan.fingerprints import Fingerprints
+from parsegate.cli.parse.plan.planner import Task
+from parsegate.cli.parse.pricing.quote import check_fields, is_routed, price_plan
+from parsegate.cli.parse.record.manifest import Entry
 from parsegate.cli.parse.server.joined_server import PlanPrice, keep_to_own_budget
+from parsegate.cli.tables import printable
 from parsegate_client import Client
-lazy from parsegate.cli.parse.decisions.actions import Action, Decision, Reason
-lazy from parsegate.cli.parse.inputs.finder import Input
-lazy from parsegate.cli.parse.inputs.unpaid_results import UnpaidResults
-lazy from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
-lazy from parsegate.cli.parse.jobs.marked_copies import refuse_marked_copy
-lazy from parsegate.cli.parse.plan.fingerprints import Fingerprints
-lazy from parsegate.cli.parse.plan.planner import Task
-lazy from parsegate.cli.parse.pricing.quote import check_fields, is_routed, price_plan
-lazy from parsegate.cli.parse.record.manifest import Entry
-lazy from parsegate.cli.tables import printable
 
 
 class FileSubmission(NamedTuple):

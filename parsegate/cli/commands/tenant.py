@@ -12,8 +12,8 @@ from parsegate.cli.commands.parameters import confirm
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, connect
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.output import json_option, print_json
+from parsegate.cli.tables import printable
 from parsegate_client import Client
-lazy from parsegate.cli.tables import printable
 
 MIN_POLL_S: Final = 0.5
 POLL_PAUSE_FACTOR: Final = 20

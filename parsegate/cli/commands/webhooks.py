@@ -11,7 +11,7 @@ from parsegate.cli.connection import call, call_once, connect
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id
 from parsegate.cli.output import json_option, print_result
-lazy from parsegate.cli.tables import format_time, print_rows, print_table, printable, text_cells, text_table
+from parsegate.cli.tables import format_time, print_rows, print_table, printable, text_cells, text_table
 
 
 @click.group()

@@ -18,12 +18,12 @@ from parsegate.cli.connection import connect
 from parsegate.cli.formatting import sentence
 from parsegate.cli.local_memory.installation import is_users_installation
 from parsegate.cli.local_memory.server_choices import ServerChoices, file_hashes, tag_documents
+from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
 from parsegate.runtime.data_folder import database_exists
 from parsegate.runtime.second_ledger import list_data_directories
 from parsegate_client import Client
 from parsegate_client import ParsegateError as ClientError
 lazy from models.trial.marker import DataSet
-lazy from parsegate.cli.parse.jobs.chosen_files import cancel_uploads
 lazy from parsegate.runtime.database import existing_database
 lazy from parsegate.runtime.reader import running_reader
 

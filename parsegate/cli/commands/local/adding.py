@@ -28,14 +28,14 @@ from parsegate.cli.local_memory.marks import MARK, is_shared_temporary, write_ma
 from parsegate.cli.local_memory.places import Places
 from parsegate.cli.local_memory.server_choices import ServerChoices
 from parsegate.cli.local_mode import read_status
+from parsegate.cli.parse.inputs.finder import Finder, Input
+from parsegate.cli.parse.jobs.cancelling import unfinished_jobs
+from parsegate.cli.parse.jobs.chosen_files import cancel_earlier_versions, cancel_uploads
+from parsegate.cli.parse.plan.planner import read_input
+from parsegate.cli.parse.results.writer import FileFailed
 from parsegate.cli.tables import printable
 from parsegate_client import Client
 from parsegate_client import ParsegateError as ClientError
-lazy from parsegate.cli.parse.inputs.finder import Finder, Input
-lazy from parsegate.cli.parse.jobs.cancelling import unfinished_jobs
-lazy from parsegate.cli.parse.jobs.chosen_files import cancel_earlier_versions, cancel_uploads
-lazy from parsegate.cli.parse.plan.planner import read_input
-lazy from parsegate.cli.parse.results.writer import FileFailed
 
 PAID_BEFORE: Final = (
     "It was uploaded to LlamaParse before. Its copies elsewhere are not covered, unless you add the file itself."
