@@ -1,6 +1,6 @@
 """Outside the command line, only the listed modules are imported with `lazy`.
 
-An upgrade may replace the files under a running process, and a module that it loads afterwards would not fit the others.
+An upgrade may replace the files under a running process, and a module that it then loads would not fit the others.
 A test that runs a job cannot notice a late import on a path that the job does not take.
 """
 
@@ -43,7 +43,7 @@ LOADED_BY_A_PARSER_CHILD = {
     "parsegate_local/text/encoding.py": {"bs4.dammit", "chardet"},
     "parsegate_local/text/unstated_encoding.py": {"parsegate_local.outlook.reader", "parsegate_local.text.mail"},
 }
-"""A job waits while the installed parser differs from the one that its server loaded, so a child may load these late."""
+"""A child may load these late, because a job waits while the installed parser differs from its server's."""
 
 
 def test_only_the_listed_imports_are_lazy():
