@@ -18,19 +18,20 @@ plugins: []
 markdown_extensions: [tables, fenced_code, toc]
 nav:
   - Home: index.md
-  - Guides:
+  - Start here:
       - guides/tutorial.md
+      - guides/pipeline.md
+      - guides/submit.md
+      - guides/spending.md
+      - guides/private-documents.md
+      - guides/go-live.md
+  - More guides:
       - guides/parse-files.md
       - guides/index-a-folder.md
-      - guides/submit.md
-      - guides/pipeline.md
       - guides/apps.md
-      - guides/spending.md
       - guides/customers.md
       - guides/routing.md
       - guides/without-a-key.md
-      - guides/private-documents.md
-      - guides/go-live.md
   - Topics:
       - submitting.md
       - results.md

@@ -191,7 +191,8 @@ def test_client_installed_alone_runs_the_documented_examples(site, tmp_path):
     def programs(page):
         return [text for _, kind, text in blocks_of(Path(page)) if kind == "python" and "parsegate_client" in text]
 
-    [readme] = programs("README.md")
+    # test_distributed_demo.py runs the README's other program, which needs RabbitMQ.
+    [readme] = [program for program in programs("README.md") if "import pika" not in program]
     environment = {"PARSEGATE_URL": site.url, "PARSEGATE_TOKEN": site.token}
     for program in [readme, *programs("docs/python.md")]:
         code = program.replace("http://127.0.0.1:8080", site.url)

@@ -1,8 +1,9 @@
-"""`scripts/demo --distributed`, and the commands of the guide that builds on it."""
+"""`scripts/demo --distributed`, and the commands of the README and of the guide that build on it."""
 
 import json
 import os
 import re
+import shlex
 import signal
 import sys
 from importlib.metadata import packages_distributions
@@ -56,16 +57,19 @@ def test_the_demo_tells_its_story_and_ignores_the_users_settings(tmp_path, decoy
 
 
 @pytest.mark.tier("default")
-def test_the_guide_works_as_written_and_ctrl_c_leaves_nothing(tmp_path):
+def test_the_readme_and_the_guide_work_as_written_and_ctrl_c_leaves_nothing(tmp_path):
     blocks = [text for _, kind, text in blocks_of(Path("docs/guides/pipeline.md")) if kind == "bash"]
     start, consume, publish, *commands, update, delete = blocks
     assert start == "scripts/demo --distributed --keep\n"
+    [readme_program] = [text for _, _, text in blocks_of(Path("README.md")) if "import pika" in text]
     with start_demo(tmp_path, "--keep") as demo:
         folder = folder_of(demo)
         source = demo.wait_for(r"^  (source .*)\n", TIMEOUT_S)[1]
         assert set() < listening_addresses(folder) <= LOOPBACK
 
         in_checkout = f"cd '{ROOT}'\n{source}\n"
+        assert "Your household policy" in run_commands(f"{in_checkout}python -c {shlex.quote(readme_program)}")
+
         with Program("-euc", in_checkout + consume, folder=tmp_path, executable="bash") as consumer:
             consumer.wait_for("^ready")
             run_commands(in_checkout + publish)

@@ -73,7 +73,8 @@ def test_tutorial_commands_work_as_documented(tmp_path: Path) -> None:
 def test_examples_work_against_a_local_trial(page: str, tmp_path: Path) -> None:
     checkout(tmp_path)
     blocks = [(kind, text) for _, kind, text in blocks_of(Path(page))]
-    skipped = re.compile("parsegate up|--until|scripts/test")
+    # test_distributed_demo.py runs the program that needs RabbitMQ.
+    skipped = re.compile("parsegate up|--until|scripts/test|import pika")
     commands = [text for kind, text in blocks if kind == "bash" and not skipped.search(text)]
     programs = [text for kind, text in blocks if kind == "python" and not skipped.search(text)]
     assert commands or programs
