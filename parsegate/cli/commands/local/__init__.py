@@ -11,9 +11,9 @@ from parsegate.cli.commands.local.removal import remove_places
 def local() -> None:
     """Keep folders and files from being uploaded.
 
-    Nothing in a folder with a file named .local-only is uploaded, for any user. 'parsegate local add' makes that file.
-    Such a folder is called a place, and so is a file or folder that you parse with --tag local-only. These commands
-    need no running server.
+    'parsegate local add' marks a folder with a file named .local-only. The commands upload no file that they find in a
+    marked folder, whoever runs them. Such a folder is called a place, and so is a file or folder that you parse with
+    --tag local-only. These commands need no running server.
 
     Example: parsegate local add drive/hr
     """
