@@ -21,6 +21,7 @@ from models.jobs.local_only import is_local_only
 from models.jobs.sent_content import has_own_upload, is_content_sent
 from models.jobs.visibility import within
 from models.tables import Document, Job
+from models.versions.files import is_version_of
 
 NEWEST_JOBS: Final = 5_000
 """How many jobs a search by name on SQLite checks one by one."""
@@ -34,6 +35,7 @@ class JobFilter:
 
     Args:
         document_id, user_id: a UUID matches the internal id, and text the id as given, in every selected tenant.
+        version_of: the name of a file, whose versions to list.
         text: words that are all in the filename, the start of a job id, or a complete document or correlation id.
         since, until: inclusive bounds on the creation time.
         id_prefix: the first hex digits of the job id.
@@ -60,6 +62,7 @@ class JobFilter:
     is_sent: bool | None = None
     senders: Reach = EVERYTHING
     with_deleted_uploads: bool = False
+    version_of: CallerId | None = None
 
 
 @dataclass(frozen=True)
@@ -135,10 +138,7 @@ def _conditions(filters: JobFilter) -> list[Any]:
     conditions: list[Any] = [exists | has_own_upload() if filters.with_deleted_uploads else exists]
     if filters.states is not None:
         conditions.append(Job.state.in_(list(filters.states)))
-    if filters.document_id is not None:
-        conditions.append(_is_of_document(filters.document_id))
-    if filters.user_id is not None:
-        conditions.append(_has_id(filters.user_id, Document.user_id, Document.external_user_id))
+    conditions += _has_callers_ids(filters)
     if filters.text is not None:
         conditions.append(_matches_text(filters.text, filters.reach))
     if filters.job_ids is not None:
@@ -156,6 +156,17 @@ def _conditions(filters: JobFilter) -> list[Any]:
         conditions += [has_mock_pages | Job.is_kept_local | is_ended_retry, ~is_local_only()]
     conditions += _within_period(filters.since, filters.until)
     return [*conditions, _is_latest()] if filters.latest else conditions
+
+
+def _has_callers_ids(filters: JobFilter) -> list[Any]:
+    conditions = []
+    if filters.document_id is not None:
+        conditions.append(_is_of_document(filters.document_id))
+    if filters.version_of is not None:
+        conditions.append(is_version_of(filters.version_of))
+    if filters.user_id is not None:
+        conditions.append(_has_id(filters.user_id, Document.user_id, Document.external_user_id))
+    return conditions
 
 
 def _within_period(since: datetime | None, until: datetime | None) -> list[Any]:

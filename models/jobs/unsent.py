@@ -54,6 +54,8 @@ def _make_due(actor_name: ActorName, messages: Sequence[Message], due_at: dateti
             _bring_forward(FollowUp, due_at, FollowUp.job.in_(job_ids), FollowUp.kind == FollowUpKind.MISSING_FILES)
         case "recheck_zero_costs":
             _bring_forward(FollowUp, due_at, FollowUp.job.in_(job_ids), FollowUp.kind == FollowUpKind.ZERO_COST)
+        case "review_versions":
+            _bring_forward(FollowUp, due_at, FollowUp.job.in_(job_ids), FollowUp.kind == FollowUpKind.VERSIONS)
         case "notify":
             _bring_forward(Delivery, due_at, Delivery.delivery_id.in_(_ids(messages, "delivery_id")))
         case "erase_document":

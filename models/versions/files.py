@@ -37,6 +37,12 @@ def _hash_of(name: CallerId) -> str:
     return sha256(str(name).encode()).hexdigest()
 
 
+def is_version_of(name: CallerId) -> Any:
+    """The condition that a document is a version of a file with this name, in any tenant."""
+    named = VersionedFile.select(VersionedFile.file_id).where(VersionedFile.name_sha256 == _hash_of(name))
+    return Document.versioned_file_id.in_(named)
+
+
 def find_file(file_id: UUID | None) -> VersionedFile | None:
     """The file, or None if no message has named it or its tenant was deleted."""
     with reading():
@@ -83,10 +89,8 @@ def lock_file(file_id: UUID) -> VersionedFile:
 
 def is_name_in_use_elsewhere(name: CallerId, tenant: str) -> bool:
     """Whether another tenant has a file of this name, with a version that nobody has deleted."""
-    is_same_name = (VersionedFile.name_sha256 == _hash_of(name)) & (VersionedFile.tenant != tenant)
-    files = VersionedFile.select(VersionedFile.file_id).where(is_same_name)
     with reading():
-        return bool(_unannounced(Document.versioned_file_id.in_(files)).exists())
+        return bool(_unannounced(is_version_of(name) & (Document.tenant != tenant)).exists())
 
 
 def add_version(file_id: UUID, document_id: UUID, number: int) -> None:

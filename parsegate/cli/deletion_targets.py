@@ -72,9 +72,12 @@ def _as_job_prefix(given: str) -> str | None:
         return None
 
 
-def _has_document(client: Client, document_id: str, tenant: str | None) -> bool:
-    params = {"document_id": document_id, "tenant": tenant, "limit": 1}
-    return bool(call(client, "GET", "/v1/documents", params=params)["items"])
+def _has_document(client: Client, given: str, tenant: str | None) -> bool:
+    """Whether a stored document has this id, or is a version of a file with this name."""
+    for field in ("document_id", "version_of"):
+        if call(client, "GET", "/v1/documents", params={field: given, "tenant": tenant, "limit": 1})["items"]:
+            return True
+    return False
 
 
 def _may_be_unlisted_document(prefix: str, jobs: Mapping[str, Mapping[str, Any] | None]) -> bool:
@@ -84,5 +87,6 @@ def _may_be_unlisted_document(prefix: str, jobs: Mapping[str, Mapping[str, Any] 
     """
     if len(prefix) < SHOWN_DIGITS:
         return True
-    document_ids = (job["document_id"] for job in jobs.values() if job is not None)
+    # A version's id is the name of its file, "@" and a number.
+    document_ids = (job["document_id"].partition("@")[0] for job in jobs.values() if job is not None)
     return prefix.isdecimal() and any(other.isdecimal() and len(other) == len(prefix) for other in document_ids)

@@ -36,6 +36,7 @@ LIMIT: Final = IntParameter("limit", "Maximum number of jobs per page.", default
 _STATE: Final = f"({'|'.join(JobState)})"
 States = Annotated[str, Field(pattern=f"^{_STATE}(,{_STATE})*$")]
 DOCUMENT: Final = CallerIdParameter("document_id", "Return only jobs for this document.")
+VERSION_OF: Final = CallerIdParameter("version_of", "Return only jobs for the versions of the file with this name.")
 USER: Final = CallerIdParameter("user_id", "Return only this user's jobs.")
 BATCH: Final = UuidParameter("batch_id", "Return only jobs in this batch.")
 LATEST: Final = BoolParameter("latest", "Leave out jobs that a retry or re-parse has replaced.")
@@ -62,7 +63,20 @@ SEARCH: Final = TextParameter(
     max_length=MAX_TEXT_LENGTH,
 )
 CURSOR: Final = TextParameter("cursor", "The `next_cursor` of the previous page.", max_length=MAX_TEXT_LENGTH)
-LIST_PARAMETERS: Final = (STATE, DOCUMENT, USER, BATCH, LATEST, ID_PREFIX, SINCE, TENANT, SEARCH, LIMIT, CURSOR)
+LIST_PARAMETERS: Final = (
+    STATE,
+    DOCUMENT,
+    VERSION_OF,
+    USER,
+    BATCH,
+    LATEST,
+    ID_PREFIX,
+    SINCE,
+    TENANT,
+    SEARCH,
+    LIMIT,
+    CURSOR,
+)
 
 
 def parse_filters(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> JobFilter:
@@ -79,6 +93,7 @@ def parse_filters(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> Jo
         reach=parse_reach(req),
         states=_states(req),
         document_id=DOCUMENT.parse(req),
+        version_of=VERSION_OF.parse(req),
         user_id=USER.parse(req),
         batch_id=BATCH.parse(req),
         text=SEARCH.parse(req),

@@ -145,17 +145,17 @@ def _print_review(quotes: Mapping[str, Json]) -> None:
     if uploads:
         click.echo("To be uploaded to LlamaParse:", err=True)
     purchases = []
-    for job_id, is_duplicate in mark_duplicates(uploads, lambda job_id: uploads[job_id].get("purchase_key")):
+    for job_id, is_duplicate in mark_duplicates(uploads, lambda job_id: uploads[job_id]["purchase_key"]):
         quote = uploads[job_id]
         price = "a free duplicate" if is_duplicate else _describe_price(quote)
         click.echo(printable(f"  {quote['filename']} (job {job_id}, {price})"), err=True)
         purchases.append({**quote, "credits": 0, "usd": 0} if is_duplicate else quote)
-    reused = sum(quote.get("is_reused", False) for quote in quotes.values())
+    reused = sum(quote["is_reused"] for quote in quotes.values())
     click.echo(_describe_cost(len(quotes), purchases, reused), err=True)
 
 
 def _confirm_review(quotes: Mapping[str, Json], *, asks: bool) -> None:
-    if any(quote.get("is_guess") for quote in quotes.values()):
+    if any(quote["is_guess"] for quote in quotes.values()):
         click.echo(STOPS_AT_GUESS, err=True)
     if quotes and asks and not confirm("Retry?"):
         raise click.Abort
@@ -183,7 +183,7 @@ def _describe_cost(jobs: int, uploads: Sequence[Json], reused: int) -> str:
     if unpriced := len(uploads) - len(priced):
         sentences.append(f"The cost of {pluralize(unpriced, 'unpriced job')} is not known yet.")
     notes = dict.fromkeys(note for quote in uploads for note in quote["price_notes"])
-    fallback_notes = dict.fromkeys(filter(None, (quote.get("fallback_note") for quote in uploads)))
+    fallback_notes = dict.fromkeys(filter(None, (quote["fallback_note"] for quote in uploads)))
     return " ".join([*sentences, *notes, "Budgets apply.", *fallback_notes])
 
 
@@ -191,7 +191,7 @@ def _as_quoted(body: Json, quote: Json) -> Json:
     """A retry that was shown as local must not upload if the mode changes meanwhile, and a guess must hold."""
     if quote["mode"] == Mode.LOCAL:
         return {**body, "only_if_local": True}
-    if quote.get("is_guess"):
+    if quote["is_guess"]:
         return {**body, "quoted_credits": quote["credits"]}
     return body
 

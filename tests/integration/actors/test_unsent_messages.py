@@ -85,6 +85,7 @@ def test_a_failed_sweep_is_repeated_within_seconds(world):
         "ingest_result",
         "recheck_zero_costs",
         "reconcile",
+        "review_versions",
         "upload_file",
     ]
 

@@ -22,6 +22,7 @@ from models.tables import Job
 from parsegate.cli import cli
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.serving_site import site_of
+from tests.support.versions import VersionedUploads
 
 FIRST, SECOND = "abcd1111-0000-4000-8000-000000000000", "abcd2222-0000-4000-8000-000000000000"
 
@@ -144,6 +145,20 @@ def test_delete_takes_the_eight_digits_that_a_list_shows_unless_documents_have_s
     run(site, "jobs", "delete", "--yes", "87654321", status=1)
     run(site, "jobs", "delete", "--yes", "12345678")
     assert living_ids() == ["87654320"]
+
+
+def test_delete_treats_the_name_of_a_versioned_file_like_a_documents_id(site):
+    submit(site, "--document-id", "other", job_id=FIRST)
+    uploads = VersionedUploads(site.world)
+    for name in ("report", FIRST[:8]):
+        uploads.parse(1, "a", name)
+
+    run(site, "jobs", "delete", "--yes", "report", "typo", status=1)
+    assert FIRST in run(site, "jobs", "delete", "--yes", FIRST[:8], status=1).stderr
+    assert len(living_ids()) == 3
+
+    run(site, "jobs", "delete", "--yes", "report", FIRST[:8], "--tenant", "default")
+    assert living_ids() == ["other"]
 
 
 def test_delete_of_a_blocked_id_succeeds(site):

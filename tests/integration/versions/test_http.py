@@ -36,6 +36,20 @@ def test_version_fields_are_refused(site, fields):
     assert [answer.status_code for answer in answers] == [422] * len(answers)
 
 
+def test_the_list_finds_a_files_versions_only_within_the_tokens_reach(uploads, site):
+    uploads.save(1, "a")
+    uploads.save(2, "b", tenant="acme")
+    uploads.save(3, "c", name="other")
+    uploads.send(document_id="report@4", source=uploads.source("d"))
+
+    def listed(headers=None):
+        jobs = site.http.get("/v1/documents", params={"version_of": "report"}, headers=headers).json()["items"]
+        return sorted(job["document_id"] for job in jobs)
+
+    assert listed() == ["report@1"]
+    assert listed(token(site, TokenScope.ADMIN)) == ["report@1", "report@2"]
+
+
 def test_deleting_the_name_ends_all_versions_for_good(uploads, site):
     uploads.parse(1, "a")
     uploads.save(2, "b")
