@@ -14,6 +14,7 @@ from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.storage.store import Store
 from models.tables import Job
+from parsegate_local.process import child_handle
 from tests.support.dashboard_visitor import Visitor
 from tests.support.gateway_harness import complete, uuid_of
 from tests.support.page_ranges import run, submit
@@ -143,12 +144,14 @@ def test_unpaged_result_is_shown_beside_every_page_of_the_original(site, reader)
     assert re.findall(r'src="[^"]+/pages/(\d+)"', reader.get(path).text) == ["1", "2", "3"]
 
 
-def test_markdown_that_expands_beyond_the_limit_is_shown_as_text(site, reader):
+def test_markdown_that_expands_beyond_the_limit_is_shown_as_text(site, reader, monkeypatch):
+    monkeypatch.setattr(child_handle, "MAX_RESPONSE_BYTES", 50_000)
     job_id, path = upload(site)
-    bomb = f"[a]: https://example.invalid/{'a' * 20_000}\n\n{'[a] ' * 1000}<b>"
-    complete(site.gateway, job_id, [ParsedPage(1, bomb, "", True)])
+    header = f"{'|a' * 100}|\n{'|-' * 100}|\n"
+    table = header + "|b\n" * 100 + "|<b>"  # Each short row is filled up to a hundred cells.
+    complete(site.gateway, job_id, [ParsedPage(1, table, "", True)])
     page = reader.get(path).text
-    assert (len(page) < 100_000, "[a] &lt;b&gt;</pre>" in page) == (True, True)
+    assert (len(page) < 50_000, "|&lt;b&gt;</pre>" in page) == (True, True)
 
 
 def test_lost_result_is_fetched_again_and_the_rest_of_the_page_is_shown(site, reader):
