@@ -201,6 +201,12 @@ def examples(count: int) -> int:
     return round(count * DEFAULT_TIER_SHARE_OF_EXAMPLES)
 
 
+def seeds(default: int, full: int) -> list[object]:
+    """Parameters for a seeded test: the default tier runs the first `default` seeds, and the full tier `full`."""
+    later = (pytest.param(seed, marks=pytest.mark.tier(FULL)) for seed in range(default, full))
+    return [*range(default), *later]
+
+
 def is_quick_run() -> bool:
     """True if this run must use no server."""
     return QUICK in _wanted

@@ -29,7 +29,7 @@ def simulate(*arguments: str) -> subprocess.CompletedProcess[str]:
 
 @pytest.mark.alone  # it uses every core
 @pytest.mark.timeout(1200)
-@pytest.mark.parametrize(("first", "count"), [(0, 100), pytest.param(100, 900, marks=pytest.mark.tier("full"))])
+@pytest.mark.parametrize(("first", "count"), [(0, 40), pytest.param(40, 960, marks=pytest.mark.tier("full"))])
 def test_simulated_runs_keep_every_invariant(first: int, count: int) -> None:
     done = simulate("--first", str(first), "--seeds", str(count))
     print(done.stdout)

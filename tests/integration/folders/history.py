@@ -168,8 +168,7 @@ class History:
         site.is_own_server = is_own_server
         site.has_late_bills = False
         site.set_key(True)
-        site.delete(site.jobs())
-        site.finish_jobs()
+        site.clear()
         site.has_late_bills = has_late_bills
         self._seen = len(site.provider_jobs())
         self._billed_at_start = site.billed()

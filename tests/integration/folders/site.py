@@ -31,6 +31,7 @@ from models.admin.runtime_settings import configure_mode
 from models.admin.tokens import TokenScope
 from models.db.database import database
 from models.db.startup import configure_budget
+from models.storage import erasures
 from models.tables import Attempt, Job
 from parsegate.cli import cli
 from parsegate.cli.commands import run as server_commands
@@ -206,6 +207,13 @@ class Site:
     def delete(self, jobs):
         for job in {job["document_id"]: job for job in jobs}.values():
             self.http.delete(f"/v1/documents/{job['job_id']}").raise_for_status()
+
+    def clear(self):
+        """Delete what earlier tests have left. Rewriting the database for each document would take most of the time."""
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(erasures, "needs_purging", lambda: False)
+            self.delete(self.jobs())
+            self.finish_jobs()
 
     def advance_jobs(self, steps):
         """Handle some messages, which leaves jobs reserved, uploaded or at the provider."""

@@ -14,13 +14,14 @@ from parsegate.cli.parse.record.unreported_changes import UnreportedChanges
 from parsegate.cli.parse.results import pruning
 from tests.integration.folders.history import Broken, History, Request, start_spending
 from tests.integration.folders.steps import run_history
+from tests.tiers import seeds
 
 RUNS = 6
 WITH_JSON = Request(formats=("markdown", "json"))
 WITHOUT_B = Request(exclude="b.pdf")
 
 
-@pytest.mark.parametrize("seed", range(15))
+@pytest.mark.parametrize("seed", seeds(default=6, full=15))
 def test_a_history_keeps_the_invariants(site, seed):
     run_history(site, seed, RUNS)
 

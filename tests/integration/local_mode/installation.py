@@ -116,8 +116,7 @@ class Installation(Site):
         self.restart()
         self.set_mode("real")  # This also closes the circuit breakers.
         Setting.delete().where(Setting.name == "mode").execute()
-        self.delete(self.jobs())
-        self.finish_jobs()
+        self.clear()
         self.uploads.clear()
         self._billed_before = self.billed()
 

@@ -6,12 +6,12 @@ from domain.job.local_choice import JobMode
 from models.jobs import records, redo
 from parsegate.cli.parse.kept_local import local_choices
 from tests.integration.local_mode.history import Broken, run_history
+from tests.tiers import seeds
 
 STEPS = 15
-SEEDS = range(10)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", seeds(default=4, full=10))
 def test_nothing_chosen_local_is_uploaded_without_a_request_that_says_so(installation, seed):
     run_history(installation, seed, STEPS)
 

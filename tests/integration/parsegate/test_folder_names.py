@@ -25,10 +25,10 @@ def enter(folder, monkeypatch):
     monkeypatch.chdir(folder)
 
 
-@pytest.mark.parametrize("name", ["Case #1", "What now?", "My%20Docs", "Invoices [2026]"])
 def test_nothing_is_written_outside_the_folder_and_only_the_first_run_is_billed(
-    simulator, settings, tmp_path, monkeypatch, name
+    simulator, settings, tmp_path, monkeypatch
 ):
+    name = "My%20Docs [2026], case #1, what now?"
     above = tmp_path / "above"
     enter(above / name, monkeypatch)
     word = pdf("in/a.pdf")
