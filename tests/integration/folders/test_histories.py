@@ -171,6 +171,7 @@ def change_without_json(history):
 
 def get_late_bills(history):
     history.site.has_late_bills = True
+    history.remove("in/b.pdf")  # A poll for one job could bring the other's bill.
     history.parse()
 
 

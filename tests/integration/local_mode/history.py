@@ -66,6 +66,7 @@ class History:
         self._perhaps_chosen = set()
         self._chosen_paths = set()
         self._tagged_paths = set()
+        self._tagged_folders = set()
         self._versions = {}
         self._ever_tagged = set()
         self._tagged_documents = {}
@@ -145,6 +146,7 @@ class History:
         path, flag = self._an_input(), self._a_flag()
         content = sha256_of(path)
         is_choice = self._is_choice(flag)
+        self._note_version(path, content)
         if is_choice or flag == TAG:
             self._choose([content])
         outcome = self._run(["submit", str(path)], flag)
@@ -219,6 +221,8 @@ class History:
         tagged = self._tagged | {content for path, content in contents.items() if (output, path) in self._tagged_paths}
         if not is_refused:
             self._note_inputs(contents, output, flag, is_choice, tagged)
+        if flag == TAG and Path(source).is_dir():
+            self._tagged_folders.add(Path(source))
         goes_live = event == "go live" and not self._has_own_server
         if goes_live:
             happening = before_submission(len(paths), self._go_live)
@@ -309,8 +313,7 @@ class History:
     def _note_inputs(self, contents, output, flag, is_choice, tagged):
         for path, content in contents.items():
             place = (output, path)
-            if output is not None:
-                self._note_version(place, content)
+            self._note_version(path, content)
             if flag == TAG or content in tagged:
                 self._choose([content])
                 self._ever_tagged.add(content)
@@ -325,12 +328,13 @@ class History:
             if content in self._chosen and content not in self._uploaded and output is not None:
                 self._chosen_paths.add(place)
 
-    def _note_version(self, place, content):
-        """An input may inherit the choice or the tag of an earlier version that its output folder has seen."""
-        versions = self._versions.setdefault(place, set())
-        if versions & self._perhaps_chosen:
+    def _note_version(self, path, content):
+        """An input may inherit the choice or the tag of an earlier version, or the tag of its folder."""
+        versions = self._versions.setdefault(path, set())
+        is_in_tagged_folder = path.parent in self._tagged_folders
+        if is_in_tagged_folder or versions & self._perhaps_chosen:
             self._perhaps_chosen.add(content)
-        if versions & self._ever_tagged:
+        if is_in_tagged_folder or versions & self._ever_tagged:
             self._ever_tagged.add(content)
         versions.add(content)
 

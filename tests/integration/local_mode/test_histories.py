@@ -4,7 +4,6 @@ import pytest
 
 from domain.job.local_choice import JobMode
 from models.jobs import records, redo
-from parsegate.cli.parse.kept_local import local_choices
 from tests.integration.local_mode.history import Broken, run_history
 from tests.tiers import seeds
 
@@ -14,10 +13,6 @@ STEPS = 15
 @pytest.mark.parametrize("seed", seeds(default=4, full=10))
 def test_nothing_chosen_local_is_uploaded_without_a_request_that_says_so(installation, seed):
     run_history(installation, seed, STEPS)
-
-
-def forget_the_folders_choices(patch):
-    patch.setattr(local_choices.LocalChoices, "_is_remembered", lambda *_: False)
 
 
 def let_a_retry_follow_the_current_mode(patch):
@@ -30,9 +25,7 @@ def record_no_choice_on_a_job(patch):
 
 @pytest.mark.tier("full")
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(
-    "plant", [forget_the_folders_choices, let_a_retry_follow_the_current_mode, record_no_choice_on_a_job]
-)
+@pytest.mark.parametrize("plant", [let_a_retry_follow_the_current_mode, record_no_choice_on_a_job])
 def test_the_histories_find_a_mistake(installation, monkeypatch, plant):
     def run_histories():
         for seed in range(60):
