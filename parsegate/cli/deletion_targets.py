@@ -1,5 +1,6 @@
 """Tells whether each argument of ``jobs delete`` is a job's id, which may be abbreviated, or a document's."""
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -14,6 +15,8 @@ from parsegate_client import Client, NotFound
 
 SHOWN_DIGITS: Final = 8
 """Lists abbreviate a job's id to this. A document's id of that length hardly ever starts one by chance."""
+VERSION_SUFFIX: Final = re.compile(r"@\d+$")
+"""What a version's id has after the name of its file."""
 
 
 @dataclass(frozen=True)
@@ -87,6 +90,5 @@ def _may_be_unlisted_document(prefix: str, jobs: Mapping[str, Mapping[str, Any] 
     """
     if len(prefix) < SHOWN_DIGITS:
         return True
-    # A version's id is the name of its file, "@" and a number.
-    document_ids = (job["document_id"].partition("@")[0] for job in jobs.values() if job is not None)
+    document_ids = (VERSION_SUFFIX.sub("", job["document_id"]) for job in jobs.values() if job is not None)
     return prefix.isdecimal() and any(other.isdecimal() and len(other) == len(prefix) for other in document_ids)

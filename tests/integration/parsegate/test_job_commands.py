@@ -161,6 +161,13 @@ def test_delete_treats_the_name_of_a_versioned_file_like_a_documents_id(site):
     assert living_ids() == ["other"]
 
 
+@pytest.mark.parametrize(("document_id", "status"), [("87654320@3", 1), ("87654320@example.org", 0)])
+def test_a_numbered_files_version_counts_as_a_numbered_document(site, document_id, status):
+    submit(site, "--document-id", document_id, job_id="87654321-0000-4000-8000-000000000000")
+    run(site, "jobs", "delete", "--yes", "87654321", status=status)
+    assert living_ids() == [document_id] * status
+
+
 def test_delete_of_a_blocked_id_succeeds(site):
     site.http.post("/v1/deletions", json={"document_id": "late", "block_unseen": True}).raise_for_status()
     assert "blocked" in run(site, "jobs", "delete", "--yes", "late").stdout

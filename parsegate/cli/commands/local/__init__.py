@@ -12,7 +12,7 @@ def local() -> None:
     """Keep folders and files from being uploaded.
 
     'parsegate local add' marks a folder with a file named .local-only. The commands upload no file that they find in a
-    marked folder, whoever runs them. Such a folder is called a place, and so is a file or folder that you parse with
+    marked folder, for any user. Such a folder is called a place, and so is a file or folder that you parse with
     --tag local-only. These commands need no running server.
 
     Example: parsegate local add drive/hr
