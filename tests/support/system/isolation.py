@@ -8,7 +8,7 @@ import fcntl
 import os
 import zlib
 from collections.abc import Generator, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
@@ -28,6 +28,8 @@ QUIET_AT_ONCE: Final = 2
 """With three at once, each would wait for a core."""
 SHORT_TESTS_FOLDER: Final = "unit"
 FOLDER: Final = "PARSEGATE_TEST_TURNS"
+_turns: Final[list[ExitStack]] = []
+"""The locks of this process's turn, while it has one."""
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -79,10 +81,35 @@ def kind_of(item: pytest.Item) -> str:
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
-def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, bool | None, bool | None]:
-    """The whole of a test, with its fixtures; its time limit begins once it is its turn."""
+def pytest_runtest_protocol(
+    item: pytest.Item, nextitem: pytest.Item | None
+) -> Generator[None, bool | None, bool | None]:
+    """The whole of a test, with its fixtures; its time limit begins once it is its turn.
+
+    Consecutive ``alone`` tests share a turn. Otherwise the other workers would start a test after each of them, and
+    then stand idle until the longest of those had ended.
+    """
+    if not _turns:
+        _turns.append(_wait_for_turn(item))
+    try:
+        return (yield)
+    finally:
+        if nextitem is None or not kind_of(item) == kind_of(nextitem) == ALONE:
+            _turns.pop().close()
+
+
+def pytest_sessionfinish() -> None:
+    """A run that stops early must not leave the other workers waiting."""
+    while _turns:
+        _turns.pop().close()
+
+
+def _wait_for_turn(item: pytest.Item) -> ExitStack:
+    """Return the locks that the test holds while it runs."""
     kind = kind_of(item)
-    with _lock(f"{kind} {_place(item) % QUIET_AT_ONCE}") as place, _lock(kind) as running:
+    with ExitStack() as locks:
+        place = locks.enter_context(_lock(f"{kind} {_place(item) % QUIET_AT_ONCE}"))
+        running = locks.enter_context(_lock(kind))
         if kind == QUIET:
             fcntl.flock(place, fcntl.LOCK_EX)
         with _lock("waiting") as waiting:
@@ -92,7 +119,7 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, bool | None, b
                     with _lock(other) as others:
                         fcntl.flock(others, fcntl.LOCK_EX)
             fcntl.flock(running, fcntl.LOCK_SH)
-        return (yield)
+        return locks.pop_all()
 
 
 @contextmanager
