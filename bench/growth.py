@@ -110,10 +110,11 @@ def dashboard(world: World) -> Mapping[str, Callable[[], object]]:
     settings, now = world.services.settings, world.now()
     admin, [job] = Bearer(uuid4(), "admin", tokens.TokenScope.ADMIN, "default"), list_jobs(JobFilter(), 1)
     list_waiting = partial(list_waiting_jobs, PAGE, now=now, zone=settings.budget_timezone)
+    formatter = Formatter.at(now, settings)
     return {
         f"{DASHBOARD}money": partial(load_overview, admin, now, settings),
         f"{DASHBOARD}rate limits": lambda: (list_limits(configured_limits(settings), now), list_waiting()),
-        f"{DASHBOARD}job timeline": partial(load_timeline, job.job_id, Formatter.at(now, settings), is_admin=True),
+        f"{DASHBOARD}job timeline": partial(load_timeline, job.job_id, formatter, reach=admin.reach, is_admin=True),
     }
 
 
