@@ -79,11 +79,22 @@ def test_up(start_program, documents, tmp_path):
     assert up.stop() == 0, up.output
 
 
-def test_the_child_keeps_to_its_memory_limit(monkeypatch):
-    monkeypatch.setattr("parsegate_local.process.child_handle.group_usage", lambda leader: [])
-    with closing(ParserPool(memory_bytes=MEMORY_BYTES)) as pool:
-        assert not pool.count(io.BytesIO(packed_catalog(10)), "a.pdf").guessed
-        assert pool.count(io.BytesIO(packed_catalog(600)), "a.pdf").guessed
+def test_the_child_keeps_to_its_memory_limit(tmp_path):
+    """The pool gets a new process, because a child cannot measure less than the peak that it inherits from pytest."""
+    program = f"""
+from contextlib import closing
+from parsegate_local.pool import ParserPool
+from parsegate_local.process import child_handle
+
+child_handle.group_usage = lambda leader: []
+with closing(ParserPool(memory_bytes={MEMORY_BYTES})) as pool:
+    for name in ("small.pdf", "large.pdf"):
+        with open(name, "rb") as content:
+            print(name, pool.count(content, name).guessed)
+"""
+    (tmp_path / "small.pdf").write_bytes(packed_catalog(10))
+    (tmp_path / "large.pdf").write_bytes(packed_catalog(600))
+    assert run_in(tmp_path, sys.executable, "-c", program).stdout == "small.pdf False\nlarge.pdf True\n"
 
 
 def test_the_child_keeps_to_its_time_limit():
